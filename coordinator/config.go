@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	defaultServer  = "127.0.0.1:2181"
 	defaultPort    = "2181"
 	defaultTimeout = 5 * time.Second
 	minTimeout     = 100 * time.Millisecond
@@ -31,7 +30,7 @@ const LongTimeout = 40 * time.Second
 // Config describes how to connect to the service. A field's zero value selects its default.
 type Config struct {
 	// Servers lists the "host:port" addresses of some or all members of the service. Host names are
-	// resolved on every dial. Default: 127.0.0.1:2181.
+	// resolved on every dial. Default: [DefaultServer], if its account is trusted.
 	Servers []string
 
 	// CurrentServers, if not nil, is called before each dial. Unless its result is empty, the result
@@ -74,11 +73,13 @@ type Config struct {
 	// Dial opens a connection. It is called by one goroutine at a time and
 	// must return soon after ctx ends. Default: net.Dialer's DialContext.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+
+	isDefault bool // see SetServers
 }
 
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Servers) == 0 {
-		c.Servers = []string{defaultServer}
+		c.Servers, c.isDefault = []string{DefaultServer}, true
 	}
 	c.Servers = slices.Clone(c.Servers)
 	for i, server := range c.Servers {
@@ -105,9 +106,7 @@ func (c Config) withDefaults() (Config, error) {
 			return c, err
 		}
 	}
-	if c.Dial == nil {
-		c.Dial = new(net.Dialer).DialContext
-	}
+	c.Dial = c.Dialer()
 	return c, nil
 }
 

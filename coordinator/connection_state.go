@@ -53,7 +53,7 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 	t.lib = lib
 	go t.shutdown(events)
 	if err := t.awaitConnection(ctx); err != nil {
-		if !errors.Is(err, socket.ErrPeerRefused) {
+		if !socket.IsRefusal(err) {
 			err = t.notConnected(ctx) // Build the error before calling Kill, which would overwrite the dialer's last error.
 		}
 		t.life.cancel(ErrClosed)

@@ -35,7 +35,7 @@ type Session struct {
 // Connect opens a session. It blocks until a server grants the session, ctx ends, or ConnectTimeout
 // expires. On failure the error wraps [ErrNoServer], and names the servers and the last connection
 // error. Connect leaves no goroutines behind, so it can return up to two seconds late if
-// Config.Dial ignores its context. It fails immediately if the server is private to another account.
+// Config.Dial ignores its context. It fails immediately if either end refuses the other's account.
 func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -52,7 +52,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		if err == nil {
 			return s, nil
 		}
-		if errors.Is(err, socket.ErrPeerRefused) {
+		if socket.IsRefusal(err) {
 			return nil, err
 		}
 		if ctx.Err() != nil {

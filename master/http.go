@@ -35,10 +35,10 @@ func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.S
 	limited := httpguard.LimitRequests(maxRequests, own)
 	mux := http.NewServeMux() // the page is not limited, so that it cannot starve these endpoints
 	mux.Handle("/healthz", limited)
-	mux.Handle("/api/board", limited)
-	mux.Handle("/metrics", limited)
+	mux.Handle("/api/board", m.gate.Protect(limited))
+	mux.Handle("/metrics", m.gate.Protect(limited))
 	if m.page == nil {
-		m.page = limited
+		m.page = m.gate.Protect(limited)
 	}
 	mux.Handle("/", m.page)
 	server := &http.Server{

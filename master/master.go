@@ -39,6 +39,8 @@ type Master struct {
 	// owns the scheduler. It is unbuffered; each reply channel has room for one reply.
 	views chan chan<- View
 
+	gate *socket.Gate // guards the paths that reveal names; nil if the listener is guarded
+
 	// The loads channel works like the views channel, but carries requests for metrics. Only a
 	// leader replies.
 	loads    chan chan<- load
@@ -66,11 +68,19 @@ func New(cfg Config) (*Master, error) {
 			return nil, fmt.Errorf("master: %w", err)
 		}
 	}
-	gate := socket.NewGate(cfg.Shared || cfg.Coordinator.Identities != nil, cfg.SharedGroup, cfg.Log)
+	sharing := socket.Sharing{Everyone: cfg.Shared, Group: cfg.SharedGroup, HasAccessFile: cfg.Coordinator.Identities != nil}
+	gate := socket.NewGate(sharing, cfg.Log)
+	if err := gate.Check(l.Addr()); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	if !sharing.HasAccessFile { // The gate then guards the whole port, because the sign-in link grants more.
+		l, gate = gate.Restrict(l), nil
+	}
 	return &Master{
+		gate:       gate,
 		cfg:        cfg,
 		log:        cfg.Log.With().Str("role", "master").Logger(),
-		listener:   gate.Restrict(l),
+		listener:   l,
 		created:    time.Now().UTC().Truncate(time.Second),
 		advertised: coordinator.Advertise(l.Addr()),
 		views:      make(chan chan<- View),
@@ -156,8 +166,8 @@ type Config struct {
 	// 127.0.0.1:0, a free port.
 	Listen string
 
-	// Shared lets every account on this machine connect to the HTTP server. By default, on Linux, a port on loopback
-	// admits only this process's account, root and the members of the Unix group SharedGroup. An access file implies Shared.
+	// Shared lets every account on this machine connect to the HTTP server. By default, a port on loopback admits only
+	// this process's account, root and the members of the Unix group SharedGroup. An access file adds service accounts.
 	Shared      bool
 	SharedGroup string
 

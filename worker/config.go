@@ -95,8 +95,8 @@ type Config struct {
 	// serve output, because other users or their tasks could read it.
 	Listen string
 
-	// Shared lets every account on this machine connect to the HTTP server. By default, on Linux, a port on loopback
-	// admits only this process's account, root and the members of the Unix group SharedGroup. An access file implies Shared.
+	// Shared lets every account on this machine connect to the HTTP server. By default, a port on loopback admits only
+	// this process's account, root and the members of the Unix group SharedGroup. An access file adds service accounts.
 	Shared      bool
 	SharedGroup string
 

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/launch/parent"
 	"github.com/mwqueue/mw/internal/launch/step"
 	"github.com/mwqueue/mw/internal/records"
@@ -215,6 +216,9 @@ func checkExecutable(a *account.Account, file string) error {
 func (c *Config) clusterEnv() []string {
 	servers := strings.Join(c.Coordinator.Servers, ",") + strings.TrimSuffix(c.Coordinator.Chroot, "/")
 	env := []string{"MW_SERVERS=" + servers}
+	if c.Coordinator.ChecksAccount() {
+		env = append(env, coordinator.ImpliedServersVariable+"="+servers)
+	}
 	for _, entry := range c.HookEnv {
 		if strings.HasPrefix(entry, "MW_SERVERS=") || entry == "MW_ACCESS=none" {
 			env = append(env, entry)

@@ -47,6 +47,7 @@ type Worker struct {
 	cgroups    commandCgroups
 	containers *container.Runtime // nil if the worker has no container runtime
 	listener   net.Listener
+	gate       *socket.Gate
 	advertised string // the listener's address as published to clients
 
 	// direct is the port for direct connections. Masters use it to detect the worker's death, and
@@ -165,6 +166,12 @@ func New(cfg Config) (*Worker, error) {
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 	}
+	gate := socket.NewGate(socket.Sharing{Everyone: cfg.Shared, Group: cfg.SharedGroup, HasAccessFile: cfg.Coordinator.Identities != nil}, cfg.Log)
+	if err := gate.Check(listener.Addr()); err != nil {
+		listener.Close()
+		dir.close()
+		return nil, err
+	}
 	cgroups, err := cfg.openCgroups()
 	if err != nil {
 		listener.Close()
@@ -176,7 +183,7 @@ func New(cfg Config) (*Worker, error) {
 	w := &Worker{
 		loans: loanTable{changed: make(chan struct{}, 1)},
 
-		cfg: cfg, dir: dir, cgroups: cgroups, listener: listener, advertised: coordinator.Advertise(listener.Addr()),
+		cfg: cfg, dir: dir, cgroups: cgroups, listener: listener, gate: gate, advertised: coordinator.Advertise(listener.Addr()),
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: async.NewInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), containers: containers, pool: async.NewPool(), streams: newStreamSender(),
 	}
@@ -244,9 +251,8 @@ func (w *Worker) runUntilStopped(ctx context.Context, drain <-chan struct{}) err
 	}
 	defer w.containers.Close()
 	wg.Go(func() { w.dir.outputs.Prune(background) })
-	gate := socket.NewGate(w.cfg.Shared || w.cfg.Coordinator.Identities != nil, w.cfg.SharedGroup, w.cfg.Log)
 	wg.Go(func() {
-		w.dir.outputs.Serve(background, gate.Restrict(w.listener), false, w.routes(), w.advertised, w.cfg.Listen)
+		w.dir.outputs.Serve(background, w.gate.Restrict(w.listener), false, w.routes(), w.advertised, w.cfg.Listen)
 	})
 	wg.Go(func() { certexpiry.Watch(background, w.cfg.Log, w.cfg.KeyFile, w.cfg.CertFile, w.cfg.CAFile) })
 	if w.traces != nil {

@@ -32,10 +32,14 @@ type Config struct {
 	// IPv4Only keeps all of the server's ports off IPv6. By default, a port on all addresses accepts both versions.
 	IPv4Only bool
 
-	// Shared lets every account on this machine connect. By default, on Linux, a port on loopback admits only this
+	// Shared lets every account on this machine connect. By default, a port on loopback admits only this
 	// process's account, root and the members of the Unix group SharedGroup, unless the port requires a certificate.
 	Shared      bool
 	SharedGroup string
+
+	// HasAccessFile means that access files protect the data. The check of the account then applies only to the
+	// ports of Operators, and also admits service accounts.
+	HasAccessFile bool
 
 	// Dir is the data directory. It is created if it does not exist. Only one
 	// server at a time may use it. Must be set.

@@ -254,6 +254,9 @@ func (s *Server) openTransport() (ensemble.Transport, error) {
 	}
 	cfg := tcp.Config{Number: e.Number, Members: e.list(), Listener: s.peers, Log: s.log}
 	if !e.TLS.On() || e.TLS.TakePlain {
+		if err := s.gate.Check(s.peers.Addr()); err != nil {
+			return nil, err
+		}
 		cfg.Listener = s.gate.Restrict(s.peers)
 	}
 	if e.Dial != nil {

@@ -40,7 +40,7 @@ type Server struct {
 	listener    net.Listener    // nil with TLS.Only
 	tlsListener net.Listener    // nil without a dedicated TLS port
 	certs       *certs.Reloader // nil without TLS
-	gate        *socket.Gate    // nil with Config.Shared
+	gate        *socket.Gate    // nil with Config.Shared or Config.HasAccessFile
 	peers       net.Listener    // accepts the other members; nil on a standalone server
 	endpoints   *operators.Endpoints
 
@@ -167,7 +167,7 @@ func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
 		connLog:      rateLimited(cfg.Log),
 		expiryLog:    rateLimited(cfg.Log),
 		listener:     l,
-		gate:         socket.NewGate(cfg.Shared, cfg.SharedGroup, cfg.Log),
+		gate:         socket.NewGate(socket.Sharing{Everyone: cfg.Shared || cfg.HasAccessFile, Group: cfg.SharedGroup}, cfg.Log),
 		connLimit:    newConnLimit(cfg.MaxConns, cfg.MaxConnsPerAddr),
 		syncs:        newSyncBatcher(),
 		linearizable: cfg.LinearizableReads && !cfg.Ensemble.standalone(),

@@ -1,6 +1,7 @@
 package zkserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,11 +63,24 @@ func (s *Server) openListeners() (err error) {
 	}
 	s.cfg.Operators.CertFile, s.cfg.Operators.PeerCertFile = t.Cert, s.cfg.Ensemble.TLS.Cert
 	s.cfg.Operators.CAFile, s.cfg.Operators.PeerCAFile = t.CA, s.cfg.Ensemble.TLS.CA
-	s.cfg.Operators.Gate, s.cfg.Operators.Network = s.gate, s.cfg.network()
+	s.cfg.Operators.Network = s.cfg.network()
+	s.cfg.Operators.Gate = socket.NewGate(socket.Sharing{Everyone: s.cfg.Shared, Group: s.cfg.SharedGroup, HasAccessFile: s.cfg.HasAccessFile}, s.log)
 	if s.endpoints, err = operators.Listen(s.cfg.Operators, s, s.log, rateLimited(s.cfg.Log)); err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}
-	return nil
+	return s.checkGates()
+}
+
+// checkGates returns an error if a port is private, but this system cannot identify the accounts of its connections.
+func (s *Server) checkGates() error {
+	var ports []net.Addr
+	if s.listener != nil {
+		ports = append(ports, s.listener.Addr())
+	}
+	if s.tlsListener != nil && s.cfg.TLS.ClientAuth != tls.RequireAndVerifyClientCert {
+		ports = append(ports, s.tlsListener.Addr())
+	}
+	return cmp.Or(s.gate.Check(ports...), s.cfg.Operators.Gate.Check(s.endpoints.Admin, s.endpoints.Metrics))
 }
 
 // closeListeners closes all of the server's listeners.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"reflect"
 	"strings"
 
@@ -53,12 +52,11 @@ func (c Config) coordinator() (coordinator.Config, error) {
 		return cfg, err
 	}
 	if c.Servers != "" || len(cfg.Servers) == 0 {
-		servers := cmp.Or(c.Servers, os.Getenv("MW_SERVERS"))
+		servers := cmp.Or(c.Servers, coordinator.ServersFromEnv())
 		if servers == "" && file != nil {
 			servers = file.Servers
 		}
-		servers = cmp.Or(servers, "127.0.0.1:2181")
-		if cfg.Servers, cfg.Chroot, err = coordinator.ParseServers(servers); err != nil {
+		if err := cfg.SetServers(servers); err != nil {
 			return cfg, fmt.Errorf("mw: servers: %w", err)
 		}
 	}

@@ -58,7 +58,7 @@ func (d Direct) Servers(ctx context.Context) ([]Server, error) {
 
 func (d Direct) serverStatus(ctx context.Context, addr string) Server {
 	row := Server{Server: addr, State: "down"}
-	words := socket.FourLetterClient{Dial: d.servers.Dial, Timeout: serverTimeout}
+	words := socket.FourLetterClient{Dial: d.servers.Dialer(), Timeout: serverTimeout}
 	srvr, err := words.Send(ctx, addr, "srvr")
 	if err != nil {
 		row.Error = err.Error()

@@ -53,7 +53,7 @@ func (c *Client) stayConnected(ctx context.Context) error {
 			return ErrAuthFailed
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case errors.Is(err, socket.ErrPeerRefused):
+		case socket.IsRefusal(err):
 			refusal = err
 		}
 		c.setConn(nil, err)

@@ -102,7 +102,7 @@ type Dialer struct {
 	current   *conn      // the latest connection, perhaps closed; may be nil
 	closed    bool       // the library is closed and has returned from its last dial
 	lastErr   error      // error of the last failed dial or handshake
-	refusal   error      // the last error that wraps socket.ErrPeerRefused
+	refusal   error      // the last error for which socket.IsRefusal is true
 
 	warned          bool      // the current outage has been logged
 	hadSession      bool      // a handshake has succeeded
@@ -337,7 +337,7 @@ func (d *Dialer) failLocked(err error) {
 	if d.lastErr = err; isTimeout(err) {
 		d.timeouts++
 	}
-	if errors.Is(err, socket.ErrPeerRefused) {
+	if socket.IsRefusal(err) {
 		d.refusal = err
 	}
 	if !isTimeout(err) && !isHangUp(err) {

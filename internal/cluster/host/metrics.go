@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/enroll"
 	"github.com/mwqueue/mw/internal/security/access"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/rs/zerolog"
 )
 
@@ -64,6 +65,9 @@ func (h *Host) metricsSource(self enroll.Member, process string) MetricsSource {
 	address = net.JoinHostPort(cmp.Or(name, "127.0.0.1"), port)
 	return func(ctx context.Context) (*http.Response, error) {
 		scheme, transport := "http://", &http.Transport{DisableKeepAlives: true}
+		if name == "" || enroll.IsLoopback(name) { // Another account may have taken the port.
+			transport.DialContext = socket.DialTrusted
+		}
 		if process == "server" && !enroll.IsLoopback(name) { // The server then requires an access file.
 			file, err := access.Read(h.Path(AccessFile))
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -84,6 +85,10 @@ func explainServerError(err error) (text, do string) {
 	}
 	if errors.Is(err, socket.ErrPeerRefused) {
 		return "refuses you: " + socket.PeerExplanation, socket.PeerRemedy
+	}
+	if errors.Is(err, socket.ErrForeignServer) {
+		_, cause, _ := strings.Cut(err.Error(), socket.ErrForeignServer.Error()+": ")
+		return "is not trusted: " + cause, socket.OwnQueueRemedy
 	}
 	return "is not serving: " + rootCause(err).Error(), "check the server's log"
 }

@@ -6,37 +6,63 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/netip"
 	"os"
-	"os/user"
-	"strconv"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
 )
 
-// A Gate makes loopback ports private: it admits this process's account, root and the members of one group. It
-// identifies the Unix account at the other end of a connection, which works only on Linux.
+// A Gate makes loopback ports private: it admits this process's account, root and the accounts that its [Sharing] adds.
+// It identifies the Unix account at the other end of a connection, and refuses a connection whose account is unknown.
 //
 // A Gate does not apply to a port on a network address, because a remote peer has no account. A nil Gate admits everyone.
 // It is safe for concurrent use.
 type Gate struct {
-	members  groupMembers
-	log      zerolog.Logger
-	reported sync.Map // the refused accounts that have been logged
+	members       groupMembers
+	hasAccessFile bool
+	isBlind       atomic.Bool // the lookup has failed its test, so its answers do not count
+	log           zerolog.Logger
+	reported      sync.Map // the refused accounts that have been logged
 }
 
-// NewGate returns the gate for the settings of --shared and --shared-group, which is nil if isShared is true. The
-// group may be empty. The gate logs the first refusal of each account.
-func NewGate(isShared bool, group string, log zerolog.Logger) *Gate {
-	if isShared {
+// Sharing selects the other accounts that a [Gate] admits.
+type Sharing struct {
+	Everyone bool   // --shared
+	Group    string // --shared-group; may be empty
+
+	// HasAccessFile means that credentials protect the queue, and that the ports serve only monitoring. The gate then
+	// also admits service accounts, such as that of Prometheus.
+	HasAccessFile bool
+}
+
+// NewGate returns a gate, which is nil if it would admit everyone. The gate logs the first refusal of each account.
+func NewGate(s Sharing, log zerolog.Logger) *Gate {
+	if s.Everyone {
 		return nil
 	}
-	return &Gate{members: groupMembers{group: group, log: log}, log: log}
+	return &Gate{members: groupMembers{group: s.Group, log: log}, hasAccessFile: s.HasAccessFile, log: log}
 }
 
 // Guards reports whether the gate applies to a port.
-func (g *Gate) Guards(port net.Addr) bool { return g != nil && isLoopback(port) && CheckPeer() == nil }
+func (g *Gate) Guards(port net.Addr) bool { return g != nil && isLoopback(port) }
+
+// Check returns an error that wraps [ErrNoLookup] if the gate guards one of the ports, but could not recognize even its own
+// account. The process must then not start. A process with an access file starts, because it works without its gated ports.
+func (g *Gate) Check(ports ...net.Addr) error {
+	if !slices.ContainsFunc(ports, g.Guards) {
+		return nil
+	}
+	err := checkLookup()
+	g.isBlind.Store(err != nil)
+	if err == nil || g.hasAccessFile {
+		return nil
+	}
+	return fmt.Errorf("cannot keep other accounts out: %w; use access files, or admit every account with --shared (in Go, Shared)", err)
+}
 
 func isLoopback(addr net.Addr) bool {
 	tcp, ok := addr.(*net.TCPAddr)
@@ -45,11 +71,29 @@ func isLoopback(addr net.Addr) bool {
 
 // Admits returns the account of a connection to a port that the gate guards, and reports whether it may connect.
 func (g *Gate) Admits(conn net.Conn) (uid int, ok bool) {
-	uid, err := PeerUser(conn)
-	if err != nil {
+	return g.admits(conn.LocalAddr(), conn.RemoteAddr())
+}
+
+func (g *Gate) admits(local, peer net.Addr) (uid int, ok bool) {
+	uid, err := peerUser(local, peer)
+	if err != nil || g.isBlind.Load() {
 		return unknownPeer, false
 	}
-	return uid, uid == 0 || uid == os.Geteuid() || g.members.has(uid)
+	return uid, isOwnOrRoot(uid) || g.hasAccessFile && isService(uid) || g.members.has(uid)
+}
+
+// Protect returns a handler that passes on only the requests that the gate admits. It suits a port that also has public paths.
+func (g *Gate) Protect(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr); g.Guards(local) {
+			peer, _ := netip.ParseAddrPort(r.RemoteAddr) // An invalid address has no account.
+			if uid, ok := g.admits(local, net.TCPAddrFromAddrPort(peer)); !ok {
+				g.RefuseRequest(w, uid)
+				return
+			}
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // unknownPeer stands for the account of a peer that is not a local process, as behind address translation.
@@ -61,7 +105,7 @@ func (g *Gate) Restrict(l net.Listener) net.Listener {
 	if g == nil {
 		return l
 	}
-	if port := l.Addr(); port != nil && !isLoopback(port) || CheckPeer() != nil {
+	if port := l.Addr(); port != nil && !isLoopback(port) {
 		return l
 	}
 	return restricted{l, g}
@@ -93,8 +137,10 @@ const PeerExplanation = "the port belongs to another account, and is not shared 
 var ErrPeerRefused = errors.New(PeerExplanation)
 
 // PeerRemedy is the advice for a refused user.
-const PeerRemedy = `ask its owner for a token, for --shared, or to add you to the --shared-group, which is mw for the systemd units; ` +
-	`or start your own queue with "mw dev --listen 127.0.0.1:0" and export the MW_SERVERS that it prints`
+const PeerRemedy = `ask its owner for a token, for --shared, or to add you to the --shared-group, which is mw for the systemd units; or ` + OwnQueueRemedy
+
+// OwnQueueRemedy is the advice for a user whose default port is taken.
+const OwnQueueRemedy = `start your own queue with "mw dev --listen 127.0.0.1:0" and export the MW_SERVERS that it prints`
 
 // ZooKeeperRefusal is the whole reply to a ZooKeeper client that is refused. It is shorter than the length of a
 // frame, so a client that does not know it only sees the connection close.
@@ -136,42 +182,8 @@ func (g *Gate) report(uid int) {
 	switch _, isReported := g.reported.LoadOrStore(uid, true); {
 	case isReported:
 	case uid == unknownPeer:
-		g.log.Warn().Msg("refused a connection whose account is unknown, as behind address translation; --shared allows it")
+		g.log.Warn().Msg("refused a connection whose account is unknown, as in a sandbox or behind address translation; --shared allows it")
 	default:
 		g.log.Warn().Str("account", AccountName(uid)).Msg("refused a connection from another account; --shared allows it")
 	}
 }
-
-// AccountName returns the name of an account for a message.
-func AccountName(uid int) string {
-	if u, err := user.LookupId(strconv.Itoa(uid)); err == nil {
-		return u.Username
-	}
-	return "user " + strconv.Itoa(uid)
-}
-
-// CheckPeer returns an error if this system cannot identify the peer of a connection. A [Gate] then admits everyone.
-// It returns nil if it cannot open its test connection, so that a shortage of ports does not disable a gate.
-func CheckPeer() error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil
-	}
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		return nil
-	}
-	defer client.Close()
-	uid, err := PeerUser(reversed{client}) // An accepted connection could be another account's, and fail the check.
-	if err == nil && uid != os.Geteuid() {
-		return fmt.Errorf("the kernel attributes this process's own connection to user %d", uid)
-	}
-	return err
-}
-
-// A reversed connection is a connection as its peer sees it.
-type reversed struct{ net.Conn }
-
-func (c reversed) LocalAddr() net.Addr  { return c.Conn.RemoteAddr() }
-func (c reversed) RemoteAddr() net.Addr { return c.Conn.LocalAddr() }

@@ -31,16 +31,9 @@ type (
 	}
 )
 
-var errNoPeer = errors.New("no local process holds the other end of the connection")
-
-// PeerUser returns the account that owns the other end of a TCP connection within this machine.
-func PeerUser(conn net.Conn) (uid int, err error) {
-	local, isTCP := conn.LocalAddr().(*net.TCPAddr)
-	peer, hasPeer := conn.RemoteAddr().(*net.TCPAddr)
-	if !isTCP || !hasPeer {
-		return 0, errNoPeer
-	}
-	r, err := query(requestFor(peer, local))
+// socketUser returns the owner of the socket that is bound to source and connected to destination.
+func socketUser(source, destination *net.TCPAddr) (uid int, err error) {
+	r, err := query(requestFor(source, destination))
 	if err != nil {
 		return 0, fmt.Errorf("look up the owner of a socket: %w", err)
 	}

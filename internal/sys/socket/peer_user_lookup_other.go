@@ -1,4 +1,4 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package socket
 
@@ -7,9 +7,8 @@ import (
 	"net"
 )
 
-var errNotLinux = errors.New("only Linux reports the account of a TCP connection")
+var errNoInterface = errors.New("only Linux and macOS report the owner of a socket")
 
-// PeerUser returns an error, because only Linux reports the account of a TCP connection.
-func PeerUser(net.Conn) (uid int, err error) { return 0, errNotLinux }
+func socketUser(_, _ *net.TCPAddr) (uid int, err error) { return 0, errNoInterface }
 
-func listenerUser(net.Addr) (uid int, err error) { return 0, errNotLinux }
+func listenerUser(net.Addr) (uid int, err error) { return 0, errNoInterface }

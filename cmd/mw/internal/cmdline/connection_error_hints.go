@@ -44,6 +44,8 @@ func HintFor(err error) string {
 	switch {
 	case errors.Is(err, socket.ErrPeerRefused):
 		return socket.PeerRemedy
+	case errors.Is(err, socket.ErrForeignServer):
+		return socket.OwnQueueRemedy
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err) && errors.Is(err, os.ErrDeadlineExceeded):
 		return `the port is open but does not respond: the server is paused or overloaded, or another program uses the port`
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err):

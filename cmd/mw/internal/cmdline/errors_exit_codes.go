@@ -174,6 +174,7 @@ func ExitCode(err error) int {
 		{access.ErrRefused, ExitDenied},
 		{coordinator.ErrNoServer, ExitNoServer},
 		{socket.ErrPeerRefused, ExitNoServer},
+		{socket.ErrForeignServer, ExitNoServer},
 		{submit.ErrNoQueue, ExitNoServer},
 		{coordinator.ErrNoAuth, ExitDenied},
 		{auth.ErrUnauthenticated, ExitDenied},

@@ -110,14 +110,27 @@ func UsesTLS(c *cli.Context) bool {
 	return file != nil && file.Identity == access.X509
 }
 
-// serversOf returns the connect string: --servers, or else the access file's servers, or else
-// 127.0.0.1:2181.
-func serversOf(c *cli.Context, file *access.File) string {
-	text := cmdline.Global(c, "servers")
+// namedServers returns the connect string from --servers, MW_SERVERS or the access file. It is empty for the default.
+func namedServers(c *cli.Context, file *access.File) string {
+	text := coordinator.ServersFromEnv()
+	if cmdline.GlobalContext(c, "servers") != nil {
+		text = cmdline.Global(c, "servers")
+	}
 	if text == "" && file != nil {
 		text = file.Servers
 	}
-	return cmp.Or(text, "127.0.0.1:2181")
+	return text
+}
+
+// NamedServers is like [Servers], but returns "" for the default, so that a child process also checks the server's account.
+func NamedServers(c *cli.Context) string {
+	_, file, _ := AccessFile(c)
+	return namedServers(c, file)
+}
+
+// serversOf returns the connect string.
+func serversOf(c *cli.Context, file *access.File) string {
+	return cmp.Or(namedServers(c, file), coordinator.DefaultServer)
 }
 
 // Servers returns the connect string for use in messages. It ignores errors in the access file.

@@ -36,7 +36,7 @@ func AwaitServer(c *cli.Context, patience time.Duration, log zerolog.Logger, con
 // mayStartLater reports whether err means only that no server is running or ready.
 func mayStartLater(err error) bool {
 	_, lacksTLS := errors.AsType[missingTLSError](err)
-	isRejected := lacksTLS || errors.Is(err, socket.ErrPeerRefused) || errors.Is(err, socket.ErrForeignServer) || cmdline.TLSHint(err) != ""
+	isRejected := lacksTLS || socket.IsRefusal(err) || cmdline.TLSHint(err) != ""
 	return errors.Is(err, coordinator.ErrNoServer) && !isRejected
 }
 

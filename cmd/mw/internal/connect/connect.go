@@ -36,7 +36,7 @@ func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
-	if cfg.Servers, cfg.Chroot, err = coordinator.ParseServers(serversOf(c, file)); err != nil {
+	if err := cfg.SetServers(namedServers(c, file)); err != nil {
 		return cfg, cmdline.Usagef(c, "--servers: %v", err)
 	}
 	if err := configureDial(c, &cfg, path, file); err != nil {
@@ -96,7 +96,7 @@ func withDefaultTimeout(c *cli.Context, usual time.Duration, connect func(contex
 		defer context.AfterFunc(r.hopeless, func() { giveUp(errors.New("retrying cannot succeed")) })()
 	}
 	err = connect(ctx)
-	if errors.Is(err, socket.ErrPeerRefused) {
+	if socket.IsRefusal(err) {
 		return err
 	}
 	if err != nil && c.Context.Err() == nil && ctx.Err() != nil && !errors.Is(err, coordinator.ErrNoServer) {
@@ -206,7 +206,7 @@ func Env(c *cli.Context) (env []string) {
 	for _, name := range []string{"servers", "tls", "tls-ca", "tls-cert", "tls-key"} {
 		value := cmdline.Global(c, name)
 		if name == "servers" {
-			value = Servers(c)
+			value = NamedServers(c)
 		}
 		if name == "tls" {
 			value = ""

@@ -21,7 +21,7 @@ func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string,
 	}
 	if servers == "" {
 		servers = strings.Join(cfg.Servers, ",") + cfg.Chroot
-	} else if cfg.Servers, cfg.Chroot, err = coordinator.ParseServers(servers); err != nil {
+	} else if err := cfg.SetServers(servers); err != nil {
 		return "", client.Config{}, err
 	}
 	return servers, ZKClientConfigFrom(cfg), nil
@@ -29,7 +29,7 @@ func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string,
 
 // ZKClientConfigFrom converts a coordinator configuration to a configuration for zkserver/client.
 func ZKClientConfigFrom(cfg coordinator.Config) client.Config {
-	return client.Config{Servers: cfg.Servers, Chroot: cfg.Chroot, SessionTimeout: cfg.SessionTimeout, Dial: cfg.Dial, Auth: cfg.Auth, Log: cfg.Log}
+	return client.Config{Servers: cfg.Servers, Chroot: cfg.Chroot, SessionTimeout: cfg.SessionTimeout, Dial: cfg.Dialer(), Auth: cfg.Auth, Log: cfg.Log}
 }
 
 // UnreachableError shortens a zkserver/client connection error to its cause.

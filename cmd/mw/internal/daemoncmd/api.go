@@ -80,6 +80,9 @@ func serveAPI(
 	if cfg.Listener, err = listenAPI(host, port); err != nil {
 		return "", nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
 	}
+	if err := gate.Check(cfg.Listener.Addr()); err != nil {
+		return "", nil, errors.Join(err, cfg.Listener.Close())
+	}
 	s, err := server.New(cfg)
 	if err != nil {
 		return "", nil, errors.Join(err, cfg.Listener.Close())
@@ -170,7 +173,7 @@ func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.
 		return login, "", nil, err
 	}
 	signIn := devSignIn(ctx, servers, login.Token, dev.Log)
-	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(dev.Shared, "", dev.Log), dev.Log)
+	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(socket.Sharing{Everyone: dev.Shared}, dev.Log), dev.Log)
 	if err != nil {
 		return login, "", nil, err
 	}

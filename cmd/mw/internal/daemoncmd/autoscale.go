@@ -276,7 +276,11 @@ func newLaunch(c *cli.Context, w task.Registration) (l autoscale.Launch, err err
 			return l, fmt.Errorf("locate the mw executable: %w", err)
 		}
 	}
-	common := []string{program, "worker", "--servers=" + connect.Servers(c), "--slots=" + strconv.Itoa(w.Slots), "--grace=" + c.Duration("grace").String()}
+	common := []string{program, "worker"}
+	if servers := connect.NamedServers(c); servers != "" {
+		common = append(common, "--servers="+servers)
+	}
+	common = append(common, "--slots="+strconv.Itoa(w.Slots), "--grace="+c.Duration("grace").String())
 	common = append(common, "--container-runtime="+cmp.Or(w.Runtime, c.String("container-runtime")))
 	for _, name := range []string{"queue", "label", "offer", "handler"} {
 		for _, value := range c.StringSlice(name) {

@@ -2,6 +2,7 @@ package daemoncmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/security/access"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -29,8 +31,8 @@ func DevCommand() *cli.Command {
 another terminal.
 
 The data is temporary: without --data, all tasks and schedules are discarded on
-exit. On Linux, only your own account and root can connect, unless you add
---shared or listen on a network address.
+exit. Only your own account and root can connect, unless you add --shared or
+listen on a network address.
 
 Ctrl-C or closing the terminal stops everything. Running commands get 10 seconds
 to exit; a second Ctrl-C kills them.
@@ -68,6 +70,9 @@ Examples:
 			started := sync.OnceFunc(connect.AnnounceDevStartup())
 			defer started()
 			q, err := cmdline.RetryBind(local.Open, cfg)
+			if errors.Is(err, socket.ErrNoLookup) {
+				return err
+			}
 			if err != nil {
 				return cmdline.WithHint(err, "use --listen 127.0.0.1:0 for a free port, or --data for another directory")
 			}

@@ -19,9 +19,6 @@ func devAccess(c *cli.Context) (isShared bool, summary string) {
 	if c.Bool("shared") {
 		return true, everyone
 	}
-	if err := socket.CheckPeer(); err != nil {
-		return true, everyone + " (" + err.Error() + ")"
-	}
 	if os.Geteuid() != 0 {
 		owner += " and root"
 	}

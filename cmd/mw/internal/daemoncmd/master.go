@@ -90,6 +90,9 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
+			if cfg.Coordinator.Identities != nil { // Without a token, the API reveals no names.
+				gate = nil
+			}
 			url, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), gate, cfg.Log)
 			if err != nil {
 				return err

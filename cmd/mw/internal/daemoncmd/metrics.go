@@ -42,6 +42,9 @@ func serveMetrics(c *cli.Context, metrics http.Handler, gate *socket.Gate) (stop
 	if err != nil {
 		return nil, cmdline.WithHint(fmt.Errorf("--metrics: %w", err), "set --metrics to a local address with a free port")
 	}
+	if err := gate.Check(l.Addr()); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", metrics)
 	server := &http.Server{

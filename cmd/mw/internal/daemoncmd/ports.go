@@ -39,16 +39,7 @@ func readHost(c *cli.Context, flag string) (string, error) {
 	return host, nil
 }
 
-// newGate returns the gate for the ports of the API and of --metrics. It is nil with an access file.
+// newGate returns the gate for the port of --metrics.
 func newGate(c *cli.Context, servers coordinator.Config, log zerolog.Logger) *socket.Gate {
-	return socket.NewGate(c.Bool("shared") || servers.Identities != nil, c.String("shared-group"), log)
-}
-
-// distrustOtherAccounts keeps a worker with default settings away from a server of another account, which could
-// otherwise take the default port and run commands as this account.
-func distrustOtherAccounts(c *cli.Context, servers *coordinator.Config) {
-	isShared := c.Bool("shared") || c.String("shared-group") != ""
-	if !isShared && cmdline.Global(c, "servers") == "" && servers.Identities == nil && servers.Dial == nil {
-		servers.Dial = socket.DialOwnAccount
-	}
+	return socket.NewGate(socket.Sharing{Everyone: c.Bool("shared"), Group: c.String("shared-group"), HasAccessFile: servers.Identities != nil}, log)
 }

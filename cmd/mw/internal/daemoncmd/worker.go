@@ -236,7 +236,6 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	cfg.CAFile = cmdline.Global(c, "tls-ca")
 	cfg.CertFile = cmdline.Global(c, "tls-cert")
 	cfg.Coordinator, err = connect.Config(c, cfg.Log)
-	distrustOtherAccounts(c, &cfg.Coordinator)
 	return cfg, err
 }
 

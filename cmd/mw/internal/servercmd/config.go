@@ -81,8 +81,8 @@ func (s *settings) load(c *cli.Context) (cfg zkserver.Config, err error) {
 		return cfg, err
 	}
 	cfg = s.baseConfig()
-	// Access files replace the check of the account, and a zoo.cfg keeps ZooKeeper's rules.
-	cfg.Shared, cfg.SharedGroup = c.Bool("shared") || s.access != nil || s.name != "", c.String("shared-group")
+	cfg.Shared = c.Bool("shared") || s.name != "" // A zoo.cfg keeps ZooKeeper's rules.
+	cfg.SharedGroup, cfg.HasAccessFile = c.String("shared-group"), s.access != nil
 	if cfg.TLS, err = s.tlsConfig(c); err != nil {
 		return cfg, err
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -163,12 +162,8 @@ func readIgnored(c *cli.Context) (ignored []string, err error) {
 
 // queryServersForDoctor queries the status of every server and converts it to the doctor's form.
 func queryServersForDoctor(ctx context.Context, cfg coordinator.Config) []doctor.Server {
-	dial := connect.Dialer(cfg.Dial)
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
 	var servers []doctor.Server
-	for _, m := range queryAll(ctx, dial, cfg.Servers).Servers {
+	for _, m := range queryAll(ctx, cfg.Dialer(), cfg.Servers).Servers {
 		s := doctor.Server{Addr: m.Server, SameAs: m.SameAs, Err: m.err}
 		s.At, _ = netip.ParseAddrPort(m.at)
 		switch {

@@ -22,7 +22,6 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/cluster/host"
 	"github.com/mwqueue/mw/internal/security/access"
-	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -147,9 +146,6 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
-	if !cfg.Shared {
-		warnIfNotPrivate(log)
-	}
 	running, stop := interrupt.ServiceContext(c.Context)
 	defer stop()
 	s, err := cmdline.RetryBindFor(clientGrace+cmdline.BindRetryTimeout, zkserver.Open, cfg)
@@ -211,13 +207,6 @@ func outlastClients(ctx context.Context, connections func() int) (_ context.Cont
 		end(context.Cause(ctx))
 	})
 	return longer, func() { end(nil) }
-}
-
-// warnIfNotPrivate logs a warning if this system cannot keep other accounts from the server's ports.
-func warnIfNotPrivate(log zerolog.Logger) {
-	if err := socket.CheckPeer(); err != nil {
-		log.Warn().Err(err).Msg("every account on this machine can connect; use access files to keep them out")
-	}
 }
 
 // portHint adds a remedy if a port is in use.

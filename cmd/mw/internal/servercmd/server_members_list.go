@@ -150,9 +150,6 @@ type stateReply struct {
 func (m *membership) queryStates(ctx context.Context, cfg client.Config) (notes []string) {
 	ctx, cancel := context.WithTimeout(ctx, statesTimeout)
 	defer cancel()
-	if cfg.Dial == nil {
-		cfg.Dial = new(net.Dialer).DialContext
-	}
 	var answers []stateReply
 	listed, hidden := []string(nil), false
 	for _, one := range m.Members {

@@ -57,9 +57,9 @@ Examples:
 			if err != nil {
 				return err
 			}
-			dial := connect.Dialer(new(net.Dialer).DialContext)
-			if cfg.Dial != nil {
-				dial = cfg.Dial
+			dial := cfg.Dialer()
+			if c.String("server") != "" && cfg.ChecksAccount() { // The user has named the address.
+				dial = new(net.Dialer).DialContext
 			}
 			if len(addrs) > 1 {
 				all := queryAll(c.Context, dial, addrs)

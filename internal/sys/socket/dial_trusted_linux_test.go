@@ -25,9 +25,9 @@ func listenAs(t *testing.T, uid int, addr string) (port string) {
 	return "127.0.0.1:" + port
 }
 
-func TestDialOwnAccountAcceptsThisAccount(t *testing.T) {
+func TestDialTrustedAcceptsThisAccount(t *testing.T) {
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
-		conn, err := DialOwnAccount(t.Context(), "tcp", listenAs(t, os.Geteuid(), addr))
+		conn, err := DialTrusted(t.Context(), "tcp", listenAs(t, os.Geteuid(), addr))
 		if err != nil {
 			t.Fatalf("%s: %v", addr, err)
 		}
@@ -35,13 +35,21 @@ func TestDialOwnAccountAcceptsThisAccount(t *testing.T) {
 	}
 }
 
-func TestDialOwnAccountRefusesAnotherAccount(t *testing.T) {
+func TestDialTrustedRefusesAnotherAccount(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can listen as another account")
 	}
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
-		if _, err := DialOwnAccount(t.Context(), "tcp", listenAs(t, 4102, addr)); !errors.Is(err, ErrForeignServer) {
+		if _, err := DialTrusted(t.Context(), "tcp", listenAs(t, 4102, addr)); !errors.Is(err, ErrForeignServer) {
 			t.Errorf("%s: got %v, want ErrForeignServer", addr, err)
+		}
+	}
+}
+
+func TestServiceAccounts(t *testing.T) {
+	for uid, want := range map[int]bool{unknownPeer: false, 98: true, 1000: false, 61183: false, 61184: true, 65519: true, 65534: false, 2_100_000_000: false} {
+		if got := isService(uid); got != want {
+			t.Errorf("isService(%d) = %v, want %v", uid, got, want)
 		}
 	}
 }

@@ -1,0 +1,60 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+
+	"github.com/mwqueue/mw/internal/sys/socket"
+)
+
+// DefaultServer is the address of a client that names no server. While the real server is stopped, any account can listen
+// there. Such a client therefore accepts only a server of its own account, of root or of a service account.
+const DefaultServer = "127.0.0.1:2181"
+
+// ImpliedServersVariable is set for the commands of a worker that uses [DefaultServer], to the same value as MW_SERVERS.
+// It records that nobody has chosen the address.
+const ImpliedServersVariable = "MW_SERVERS_IMPLIED"
+
+// ServersFromEnv returns the connect string that a user has named in MW_SERVERS, or "".
+func ServersFromEnv() string {
+	if servers := os.Getenv("MW_SERVERS"); servers != os.Getenv(ImpliedServersVariable) {
+		return servers
+	}
+	return ""
+}
+
+// SetServers sets Servers and Chroot from a connect string; see [ParseServers]. An empty string selects [DefaultServer].
+func (c *Config) SetServers(s string) (err error) {
+	c.isDefault = s == ""
+	c.Servers, c.Chroot, err = ParseServers(cmp.Or(s, DefaultServer))
+	return err
+}
+
+// ChecksAccount reports whether connections go to [DefaultServer], and only its account identifies it.
+func (c Config) ChecksAccount() bool { return c.Dial == nil && (c.isDefault || len(c.Servers) == 0) }
+
+// Dialer returns the function that opens connections to the servers. It is never nil.
+func (c Config) Dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+	switch {
+	case c.Dial != nil:
+		return c.Dial
+	case c.ChecksAccount():
+		return dialDefault
+	}
+	return new(net.Dialer).DialContext
+}
+
+func dialDefault(ctx context.Context, network, addr string) (net.Conn, error) {
+	if addr != DefaultServer {
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	conn, err := socket.DialTrusted(ctx, network, addr)
+	if errors.Is(err, socket.ErrForeignServer) {
+		err = fmt.Errorf("%w; if you trust it, pass --servers %s or set MW_SERVERS", err, addr)
+	}
+	return conn, err
+}
