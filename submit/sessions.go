@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/sys/socket"
 	"github.com/mwqueue/mw/internal/zkretry"
 )
 
@@ -113,7 +114,7 @@ func (c *Client) noQueue() error {
 // isTransient reports whether err means that the service is unreachable or temporarily unavailable,
 // so that the call should be retried.
 func isTransient(err error) bool {
-	return errors.Is(err, coordinator.ErrSessionLost) || errors.Is(err, coordinator.ErrNoServer) ||
+	return errors.Is(err, coordinator.ErrSessionLost) || errors.Is(err, coordinator.ErrNoServer) && !socket.IsRefusal(err) ||
 		errors.Is(err, coordinator.ErrTryLater)
 }
 

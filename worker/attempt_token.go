@@ -41,7 +41,7 @@ func (a *attempt) credential() parent.Credential {
 		Owner: a.owner, Submitter: a.api.submitter,
 		Instance: a.instance, Assignment: name, Fence: a.fence, Number: a.number, Position: a.element,
 	})
-	return parent.Credential{Token: token, URL: a.api.masters.URL, CA: a.api.masters.CA}
+	return parent.Credential{Token: token, URL: a.api.masters.URL, CA: a.api.masters.CA, Pin: a.api.masters.Pin}
 }
 
 // withCredential adds the attempt's credential to a command's sorted environment, unless the task has connection

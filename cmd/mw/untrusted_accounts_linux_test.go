@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,8 +25,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// service is a system account that does not exist.
-const service = 871
+// serviceAccount is a system account that does not exist.
+const serviceAccount = 871
 
 func needsRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
@@ -197,8 +200,10 @@ func TestDefaultAddressNeedsATrustedAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if _, err := client.Submit(t.Context(), "handler", nil); !socket.IsRefusal(err) {
-		t.Errorf("the library's submit returned %v, want a refusal", err)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, err := mw.Define[int, int]("double").Submit(ctx, client, 1); !socket.IsRefusal(err) || ctx.Err() != nil {
+		t.Errorf("the library's submit returned %v, want an immediate refusal", err)
 	}
 	for _, cmd := range []*exec.Cmd{mwCommand(t, "zk ls /", implied[0]), mwCommand(t, "zk --servers 127.0.0.1:2181 ls /", implied...)} {
 		if out, err := cmd.CombinedOutput(); err != nil {
@@ -207,7 +212,7 @@ func TestDefaultAddressNeedsATrustedAccount(t *testing.T) {
 	}
 	stop()
 
-	defer forwardAs(t, service, server)()
+	defer forwardAs(t, serviceAccount, server)()
 	startProcess(t, "", "worker")
 	if out, err := mwCommand(t, "submit printenv").Output(); err != nil || !strings.Contains(string(out), implied[1]) {
 		t.Errorf("a task on a service account's server: %v, want %s in:\n%s", err, implied[1], out)
@@ -247,11 +252,58 @@ func TestMetricsArePrivateWithAccessFiles(t *testing.T) {
 		{master, "/healthz", true}, {sharedMetrics, "/metrics", true},
 	} {
 		const nobody, dynamic = 65534, 61500
-		for uid, isTrusted := range map[int]bool{0: true, service: true, dynamic: true, nobody: false, stranger: false} {
+		for uid, isTrusted := range map[int]bool{0: true, serviceAccount: true, dynamic: true, nobody: false, stranger: false} {
 			answer := answerTo(t, tt.addr, uid, "GET "+tt.path+" HTTP/1.0\r\nHost: localhost\r\n\r\n")
 			if isRefused := strings.Contains(answer, socket.PeerExplanation); answer == "" || isRefused == (isTrusted || tt.isPublic) {
 				t.Errorf("%s%s answers user %d with:\n%.200s", tt.addr, tt.path, uid, answer)
 			}
+		}
+	}
+}
+
+func TestLocalLoginReachesOnlyItsMaster(t *testing.T) {
+	t.Parallel()
+	state, addr := t.TempDir(), reference.FreeAddr(t)
+	env := []string{"MW_DATA=" + state, "MW_URL=http://" + addr}
+	dev := mwCommand(t, "dev --workers 1 --listen 127.0.0.1:0 --api-listen "+addr, env[0])
+	stdout, err := dev.StdoutPipe()
+	if err == nil {
+		err = dev.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(stdout); lines.Scan() && !strings.Contains(lines.Text(), "Ctrl-C"); {
+	}
+	if answer := answerTo(t, addr, os.Geteuid(), "GET /healthz HTTP/1.0\r\n\r\n"); !strings.HasPrefix(answer, "HTTP/1.0 200") {
+		t.Errorf("plain HTTP is answered with %q", answer)
+	}
+	nested := mwCommand(t, "submit", env...)
+	nested.Args = append(nested.Args, "--", "sh", "-c", "mw submit --detach true > /dev/null && env -0")
+	taskEnv, err := nested.Output()
+	if err != nil {
+		t.Errorf("a task that submits a task: %v", err)
+	}
+	login, err := os.ReadFile(filepath.Join(state, "dev-login.json"))
+	_ = dev.Process.Signal(syscall.SIGTERM)
+	_ = dev.Wait()
+	if err := errors.Join(err, os.WriteFile(filepath.Join(state, "dev-login.json"), login, 0o600)); err != nil { // as after a crash
+		t.Fatal(err)
+	}
+
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		t.Errorf("another program has received %s %s", r.Method, r.URL)
+	})}
+	defer other.Close()
+	go func() { _ = other.Serve(l) }() // returns after Close
+	for _, env := range [][]string{env, strings.Split(strings.TrimSuffix(string(taskEnv), "\x00"), "\x00")} {
+		out, err := mwCommand(t, "submit --connect-timeout 2s true", env...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), addr) {
+			t.Errorf("got %v, want an error about %s; output:\n%s", err, addr, out)
 		}
 	}
 }

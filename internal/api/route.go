@@ -157,3 +157,6 @@ type Frame[Item, End any] struct {
 
 // A Body is a request that has no parameters.
 type Body[T any] struct{ Body T }
+
+// PinnedName is the host name in the certificate with which a master accepts TLS on a plain port.
+const PinnedName = "localhost"

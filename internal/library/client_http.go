@@ -75,7 +75,7 @@ func openAPI(cfg Config, url string) (_ *Client, err error) {
 	if strings.TrimRight(stored.URL, "/") != strings.TrimRight(url, "/") { // A stored token goes only to its own URL.
 		stored = login{}
 	}
-	api := apiclient.Config{URL: url, TLS: cfg.TLS, WaitIfFull: cfg.WaitIfFull, NoResolve: true, Log: cfg.logger()}
+	api := apiclient.Config{URL: url, Pin: attempt.Pin, TLS: cfg.TLS, WaitIfFull: cfg.WaitIfFull, NoResolve: true, Log: cfg.logger()}
 	if cfg.HTTP != nil {
 		if memory, ok := cfg.HTTP.Transport.(MemoryTransport); ok {
 			api.Dial = memory.DialContext
@@ -143,13 +143,13 @@ type attemptClients struct {
 	cfg apiclient.Config
 
 	mu      sync.Mutex
-	clients map[[2]string]*apiclient.Client // by URL and CA
+	clients map[[3]string]*apiclient.Client // by URL, CA and pin
 }
 
 func newAttemptClients(cfg Config) *attemptClients {
 	return &attemptClients{
 		cfg:     apiclient.Config{WaitIfFull: cfg.WaitIfFull, NoResolve: true, Log: cfg.logger()},
-		clients: make(map[[2]string]*apiclient.Client),
+		clients: make(map[[3]string]*apiclient.Client),
 	}
 }
 
@@ -157,10 +157,10 @@ func newAttemptClients(cfg Config) *attemptClients {
 func (a *attemptClients) open(credential parent.Credential) *apiclient.Client {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	key := [2]string{credential.URL, credential.CA}
+	key := [3]string{credential.URL, credential.CA, credential.Pin}
 	if a.clients[key] == nil {
 		cfg := a.cfg
-		cfg.URL = credential.URL
+		cfg.URL, cfg.Pin = credential.URL, credential.Pin
 		cfg.TLS, _ = apiclient.TrustConfig("", credential.CA) // Only the first argument can be invalid.
 		api, err := apiclient.New(cfg)
 		if err != nil {

@@ -4,8 +4,10 @@ import contextlib
 import logging
 import os
 import re
+import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import application_tasks as t
 import pytest
@@ -247,6 +249,22 @@ def test_worker_and_client_survive_a_restart_of_mw_dev(start, no_queue, tmp_path
         assert refresh.submit(2).result(PATIENCE) == 2 and worker.poll() is None
         second.terminate()
         second.wait(PATIENCE)
+
+
+def test_local_login_reaches_only_its_master(no_queue, tmp_path):
+    address = free_address()
+    with daemon("dev", "--workers=1", "--listen=127.0.0.1:0", f"--api-listen={address}", env=os.environ) as dev:
+        eventually((tmp_path / "state/dev-login.json").exists)
+        refresh = t.refresh.using(mw.Client(retry_for=0))
+        dev.terminate()
+        dev.wait(PATIENCE)
+    host, port = address.split(":")
+    with ThreadPoolExecutor() as pool, socket.create_server((host, int(port))) as other_program:
+        submit = pool.submit(refresh.submit, 1)
+        other_program.settimeout(PATIENCE)
+        with other_program.accept()[0] as connection:
+            assert connection.recv(1) == b"\x16"  # A TLS handshake precedes the token.
+    assert isinstance(submit.exception(), mw.Error)
 
 
 def test_configuring_needs_no_queue(no_queue):

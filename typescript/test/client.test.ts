@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -162,6 +163,28 @@ test("a client finds a login on first use, and sends its token to no other addre
   await assert.rejects(new Client({ url: `http://${await reservedAddress()}` }).schedules.list(), /there is no token/);
   await assert.rejects(new Client({ token: "wrong" }).schedules.list(), { code: "unauthenticated" });
   await assert.rejects(new Client({ url: "localhost:7181", token: "t" }).schedules.list(), /invalid URL/);
+});
+
+test("a local login reaches only its master", async (t) => {
+  const state = join(scratch, "pinned");
+  const flags = ["--workers=1", "--listen=127.0.0.1:0", "--api-listen=127.0.0.1:0"];
+  const dev = spawn(String(process.env.MW_BINARY), ["dev", ...flags], { env: { MW_DATA: state }, stdio: "ignore" });
+  t.after(() => dev.kill());
+  await eventually(() => existsSync(join(state, "dev-login.json")));
+  const login = readFileSync(join(state, "dev-login.json"), "utf8");
+  mkdirSync(join(scratch, "mw"));
+  t.after(() => rmSync(join(scratch, "mw"), { recursive: true }));
+  writeFileSync(join(scratch, "mw/login.json"), login);
+  await new Client().submit(unserved, 1);
+  dev.kill();
+  await once(dev, "exit");
+
+  let requests = 0;
+  const otherProgram = createServer((_, response) => response.end(String(++requests)));
+  t.after(() => otherProgram.close());
+  await once(otherProgram.listen(Number(new URL((JSON.parse(login) as { url: string }).url).port), "127.0.0.1"), "listening");
+  await assert.rejects(new Client({ retryFor: "100ms" }).submit(unserved, 1), UnavailableError);
+  assert.equal(requests, 0);
 });
 
 test("an outage ends a call", async () => {

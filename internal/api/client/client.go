@@ -37,6 +37,9 @@ type Config struct {
 	// TLS configures HTTPS. By default, servers are verified against the system's CAs.
 	TLS *tls.Config
 
+	// Pin, if set, holds the only PEM certificates that the masters may present. Their http URLs then use TLS.
+	Pin string
+
 	// Transport replaces the default transport. Only tests set it.
 	Transport http.RoundTripper
 
@@ -97,7 +100,7 @@ func New(cfg Config) (*Client, error) {
 		if dial == nil {
 			dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 		}
-		transport = &http.Transport{
+		t := &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
 			DialContext:         dial,
 			TLSClientConfig:     cfg.TLS,
@@ -106,6 +109,10 @@ func New(cfg Config) (*Client, error) {
 			MaxIdleConnsPerHost: 256,              // Each slot of a worker can need a connection for its journal.
 			IdleConnTimeout:     30 * time.Second, // Shorter than the timeouts of the master and nginx.
 		}
+		if cfg.Pin != "" {
+			pin(t, cfg.Pin)
+		}
+		transport = t
 	}
 	// A redirect would turn a POST into a GET, which could then succeed without doing anything.
 	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}

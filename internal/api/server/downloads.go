@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
@@ -78,7 +77,7 @@ func (c *call) sendLive(keepAlive string, write func(*liveWriter) error) error {
 type connectionKey struct{}
 
 func withConnection(ctx context.Context, conn net.Conn) context.Context {
-	if c, ok := conn.(*tls.Conn); ok {
+	if c, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = c.NetConn()
 	}
 	return context.WithValue(ctx, connectionKey{}, conn)

@@ -58,6 +58,9 @@ func (s *Server) describeEndpoint(local net.Addr) inventory.Endpoint {
 	if r.URL = scheme + net.JoinHostPort(chosen, port); isLoopback(host) || isLoopback(chosen) {
 		r.Network = inventory.LocalNetwork()
 	}
+	if isLoopback(host) && isLoopback(chosen) {
+		r.Pin = Pin(s.cfg.Pinned)
+	}
 	return r
 }
 

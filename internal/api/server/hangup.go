@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/tls"
 	"errors"
 	"net"
 	"syscall"
@@ -12,7 +11,7 @@ import (
 // hasHungUp reports whether the client has closed a connection on which it has sent a complete request. It
 // discards any further data, such as a TLS alert, and does not block.
 func hasHungUp(conn net.Conn) (closed bool) {
-	if c, ok := conn.(*tls.Conn); ok {
+	if c, ok := conn.(interface{ NetConn() net.Conn }); ok {
 		conn = c.NetConn()
 	}
 	c, ok := conn.(syscall.Conn)

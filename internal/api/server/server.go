@@ -55,6 +55,9 @@ type Config struct {
 	// TLS, if set, makes the server speak HTTPS.
 	TLS *tls.Config
 
+	// Pinned, if set, makes a server without TLS also accept TLS with this certificate; see [Pin].
+	Pinned *tls.Certificate
+
 	// CA returns the PEM certificates with which tasks verify the server. Default: the last certificate of its chain.
 	CA func() []byte
 
@@ -236,9 +239,12 @@ func (s *Server) Run(ctx context.Context) error {
 	wg.Go(func() { s.publishEndpoint(requests) })
 	var err error
 	listener := pacedListener{s.cfg.Listener, &s.starting}
-	if s.cfg.TLS != nil {
+	switch {
+	case s.cfg.TLS != nil:
 		err = hs.ServeTLS(listener, "", "")
-	} else {
+	case s.cfg.Pinned != nil:
+		err = hs.Serve(optionalTLSListener{listener, &tls.Config{Certificates: []tls.Certificate{*s.cfg.Pinned}}})
+	default:
 		err = hs.Serve(listener)
 	}
 	if errors.Is(err, http.ErrServerClosed) {

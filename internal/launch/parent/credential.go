@@ -7,6 +7,7 @@ type Credential struct {
 	Token string
 	URL   string // the masters' addresses, separated by commas
 	CA    string // PEM certificates to trust in addition to the system's CAs
+	Pin   string // the masters' own PEM certificates, if their http URLs also accept TLS
 
 	// Cluster identifies the connection settings of the attempt's worker. A client with other settings
 	// must not use the credential.

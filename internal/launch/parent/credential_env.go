@@ -12,6 +12,7 @@ const (
 	tokenVariable    = "MW_ATTEMPT_TOKEN"
 	urlVariable      = "MW_ATTEMPT_URL"
 	caVariable       = "MW_ATTEMPT_CA"
+	pinVariable      = "MW_ATTEMPT_PIN"
 	settingsVariable = "MW_ATTEMPT_SETTINGS"
 )
 
@@ -20,14 +21,14 @@ var ConnectionVariables = []string{"MW_URL", "MW_TOKEN", "MW_SERVERS", "MW_ACCES
 
 // IsCredentialVariable reports whether [Credential.Environ] sets the variable.
 func IsCredentialVariable(name string) bool {
-	return slices.Contains([]string{tokenVariable, urlVariable, caVariable, settingsVariable}, name)
+	return slices.Contains([]string{tokenVariable, urlVariable, caVariable, pinVariable, settingsVariable}, name)
 }
 
 // Environ returns the variables that pass the credential to a command. The getenv function reads the command's
 // other variables.
 func (c Credential) Environ(getenv func(string) string) []string {
 	return []string{
-		tokenVariable + "=" + c.Token, urlVariable + "=" + c.URL, caVariable + "=" + c.CA,
+		tokenVariable + "=" + c.Token, urlVariable + "=" + c.URL, caVariable + "=" + c.CA, pinVariable + "=" + c.Pin,
 		settingsVariable + "=" + settingsDigest(getenv),
 	}
 }
@@ -38,7 +39,7 @@ func CredentialIn(getenv func(string) string) Credential {
 	if getenv(tokenVariable) == "" || getenv(settingsVariable) != settingsDigest(getenv) {
 		return Credential{}
 	}
-	return Credential{Token: getenv(tokenVariable), URL: getenv(urlVariable), CA: getenv(caVariable)}
+	return Credential{Token: getenv(tokenVariable), URL: getenv(urlVariable), CA: getenv(caVariable), Pin: getenv(pinVariable)}
 }
 
 // settingsDigest must match the Python package's attempt_login.

@@ -37,6 +37,9 @@ type Endpoint struct {
 	CA      string `json:"ca,omitempty"`      // PEM certificates that verify the master
 	Network string `json:"network,omitempty"` // for a loopback address, identifies the machine and network namespace
 
+	// Pin holds the PEM certificate with which a plain port on loopback also accepts TLS.
+	Pin string `json:"pin,omitempty"`
+
 	// IndependentKeys is always true. Without it, masters of 1.6.0 serialize the idempotency keys of tokens.
 	IndependentKeys bool `json:"independent_keys,omitempty"`
 }
@@ -131,13 +134,19 @@ func read(ctx context.Context, s *coordinator.Session) (records []Endpoint, err 
 
 // merge combines the records that are valid in the given network.
 func merge(records []Endpoint, network string) Endpoint {
-	var urls, certificates []string
+	var urls, certificates, pins []string
 	for _, r := range records {
 		if r.Network == "" || r.Network == network {
 			urls, certificates = append(urls, r.URL), append(certificates, r.CA)
+			pins = append(pins, r.Pin)
 		}
 	}
 	slices.Sort(urls)
 	slices.Sort(certificates)
-	return Endpoint{URL: strings.Join(slices.Compact(urls), ","), CA: strings.Join(slices.Compact(certificates), "")}
+	if slices.Sort(pins); slices.Contains(pins, "") { // Clients apply the pins to every address.
+		pins = nil
+	}
+	return Endpoint{
+		URL: strings.Join(slices.Compact(urls), ","), CA: strings.Join(slices.Compact(certificates), ""), Pin: strings.Join(slices.Compact(pins), ""),
+	}
 }

@@ -23,6 +23,8 @@ export interface Login {
   token: string;
   /** The trusted certificates in PEM format. Default: those of Node.js. */
   ca?: string[] | undefined;
+  /** A local master's certificate in PEM format, with which its http URL accepts TLS. */
+  pin?: string | undefined;
 }
 
 export const noQueue = 'no queue found: run "npx mwqueue dev", "mw master" or "mw login URL", or set MW_URL and MW_TOKEN';
@@ -37,6 +39,7 @@ export function findLogin(options: ConnectionOptions): Login {
   const url = options.url || env.MW_URL || "";
   const login = storedLogin(url) ?? { url, token: "" };
   if (!login.url) throw new ConfigError(noQueue);
+  if (url && (options.token || env.MW_TOKEN)) login.pin = undefined; // The stored login may describe an earlier master.
   login.token = (options.token || env.MW_TOKEN || login.token).trim();
   if (!login.token) throw new ConfigError(`there is no token for ${url}: run "mw login ${url}", or set MW_TOKEN`);
   if (!/^[ -~]+$/.test(login.token)) throw new ConfigError("the token contains invalid characters");
@@ -54,7 +57,8 @@ export function attemptLogin(): Login | undefined {
   const url = env.MW_ATTEMPT_URL ?? "";
   const stored = env.MW_URL ? undefined : storedLogin("");
   if (stored && !splitUrls(stored.url).some((master) => splitUrls(url).includes(master))) return undefined;
-  return { url, token: env.MW_ATTEMPT_TOKEN, ca: env.MW_ATTEMPT_CA ? [...rootCertificates, env.MW_ATTEMPT_CA] : undefined };
+  const ca = env.MW_ATTEMPT_CA ? [...rootCertificates, env.MW_ATTEMPT_CA] : undefined;
+  return { url, token: env.MW_ATTEMPT_TOKEN, ca, pin: env.MW_ATTEMPT_PIN };
 }
 
 export function splitUrls(urls: string): string[] {
@@ -76,9 +80,9 @@ function storedLogin(url: string): Login | undefined {
 /** Reads a file that `mw login` or a local queue has written, if it exists. */
 export function readLogin(path: string): Login | undefined {
   try {
-    const { url, token, ca } = JSON.parse(readText(path)) as Record<string, unknown>;
+    const { url, token, ca, pin } = JSON.parse(readText(path)) as Record<string, unknown>;
     if (typeof url !== "string" || typeof token !== "string") throw new Error("it lacks the URL or the token");
-    return { url, token, ca: typeof ca === "string" && ca ? [ca] : undefined };
+    return { url, token, ca: typeof ca === "string" && ca ? [ca] : undefined, pin: typeof pin === "string" ? pin : undefined };
   } catch (error) {
     if (["ENOENT", "ENOTDIR", "EACCES"].includes((error as NodeJS.ErrnoException).code ?? "")) return undefined;
     const cause = error instanceof SyntaxError ? "it is not JSON" : toError(error).message; // V8 would quote the token.

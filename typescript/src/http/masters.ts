@@ -78,12 +78,14 @@ export class Masters {
   /** A worker has registered at this URL, so a foreign response or certificate is an outage, and not a wrong setting. */
   isConfirmed = false;
   readonly #all: Master[];
+  readonly #isPinned: boolean;
   #current = 0;
   #oldMasterUntil = -Infinity;
 
   constructor(login: Login) {
     this.url = login.url;
-    this.#all = splitUrls(login.url).map((url) => newMaster(url, login.ca));
+    this.#isPinned = Boolean(login.pin);
+    this.#all = splitUrls(login.url).map((url) => newMaster(url, login));
   }
 
   get count(): number {
@@ -155,7 +157,8 @@ export class Masters {
         master.isUntrusted ||= Boolean((outgoing.socket as TLSSocket | null)?.authorizationError);
         if (!this.isConfirmed && this.#all.every((each) => each.isUntrusted)) {
           for (const each of this.#all) each.isUntrusted = false;
-          reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; ${trustRemedy(error.code)}`));
+          const remedy = this.#isPinned ? "another program has the port" : trustRemedy(error.code);
+          reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; ${remedy}`));
         }
         reject(new Interrupted(error.message || String(error.code)));
       });
@@ -185,13 +188,15 @@ function headersOf({ body, call, idempotencyKey, joins }: Request, token: string
   return headers;
 }
 
-function newMaster(text: string, ca: string[] | undefined): Master {
+function newMaster(text: string, { ca, pin }: Login): Master {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !["http:", "https:"].includes(url.protocol) || url.username || url.port === "0") {
     throw new ConfigError(`invalid URL ${JSON.stringify(text)}: use a form such as https://mw.example.com:7181`);
   }
-  const isSecure = url.protocol === "https:";
-  const agent = isSecure ? new https.Agent({ keepAlive: true, ...trustOptions(ca) }) : new http.Agent({ keepAlive: true });
+  const isSecure = url.protocol === "https:" || Boolean(pin);
+  // Only the master has the key of a pinned certificate, so no other account can pose as the master.
+  const trust = pin ? { ca: pin, checkServerIdentity: () => undefined } : trustOptions(ca);
+  const agent = isSecure ? new https.Agent({ keepAlive: true, ...trust }) : new http.Agent({ keepAlive: true });
   const { hostname, port } = urlToHttpOptions(url);
   const prefix = url.pathname.replace(/\/$/, "");
   const send = isSecure ? https.request : http.request;

@@ -118,7 +118,7 @@ func uiLogin(c *cli.Context) (connect.Login, error) {
 	isDev := login.URL == "" // The masters of "mw dev" share one API, and do not advertise it.
 	if isDev {
 		dev, _ := connect.ReadLogin(connect.DevLoginPath())
-		login.URL = dev.URL
+		login.URL, login.Pin = dev.URL, dev.Pin
 	}
 	if login.URL == "" {
 		return login, cmdline.WithHint(errors.New(cmp.Or(masters.Error, "the active master does not serve the HTTP API")), `start "mw master" without --api-listen none, or run "mw login URL"`)

@@ -30,6 +30,9 @@ type Login struct {
 	Token string `json:"token"`
 	CA    string `json:"ca,omitempty"` // PEM certificates that replace the system's CAs
 
+	// Pin is set in a local queue's login. Clients then use TLS for the http URL, and accept only this PEM certificate.
+	Pin string `json:"pin,omitempty"`
+
 	// SignedInUntil is set if the token comes from a sign-in, which "mw logout" must revoke.
 	SignedInUntil time.Time `json:"signed_in_until,omitzero"`
 
@@ -96,7 +99,7 @@ func SelectedLogin(c *cli.Context) (Login, error) {
 	case isFlag("servers") || isFlag("access"):
 		return Login{}, nil
 	case attempt.Token != "":
-		return Login{URL: attempt.URL, Token: attempt.Token, attemptCA: attempt.CA, isAttempt: true}, nil
+		return Login{URL: attempt.URL, Token: attempt.Token, Pin: attempt.Pin, attemptCA: attempt.CA, isAttempt: true}, nil
 	case url == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "":
 		return Login{}, nil
 	}
@@ -150,7 +153,7 @@ func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
 	if err != nil {
 		return nil, auth.Token{}, err
 	}
-	cfg := client.Config{URL: l.URL, Token: l.Token, WaitIfFull: c.Bool(cmdline.WaitIfFull), Log: log}
+	cfg := client.Config{URL: l.URL, Token: l.Token, Pin: l.Pin, WaitIfFull: c.Bool(cmdline.WaitIfFull), Log: log}
 	if cfg.TLS, err = client.TrustConfig(l.CA, l.attemptCA); err != nil {
 		return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: %v", err)
 	}

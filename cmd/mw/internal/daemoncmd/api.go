@@ -44,18 +44,18 @@ func apiFlags() []cli.Flag {
 	}
 }
 
-// serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
+// serveAPI starts the HTTP API and returns a login without a token, whose URL is empty if the API is disabled.
 // The master, unless it is nil, serves the metrics of the API's spool.
 func serveAPI(
 	c *cli.Context, m *master.Master, counters *taskmetrics.Counters, servers coordinator.Config, dataDir string,
 	gate *socket.Gate, log zerolog.Logger,
-) (url string, stop func(), err error) {
+) (login connect.Login, stop func(), err error) {
 	addr := c.String("api-listen")
 	if addr == "none" {
-		return "", func() {}, nil
+		return login, func() {}, nil
 	}
 	if name := c.String("api-advertise"); name != "" && access.CheckName(name) != nil {
-		return "", nil, cmdline.Usagef(c, "--api-advertise: %q is not a host name or IP address without a port", name)
+		return login, nil, cmdline.Usagef(c, "--api-advertise: %q is not a host name or IP address without a port", name)
 	}
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -67,7 +67,12 @@ func serveAPI(
 		cfg.SpoolDir = filepath.Join(dataDir, "master-spool")
 	}
 	if cfg.TLS, err = apiTLS(c, host, log); err != nil {
-		return "", nil, err
+		return login, nil, err
+	}
+	if cfg.TLS == nil {
+		if cfg.Pinned, err = pinnedCertificate(); err != nil {
+			log.Warn().Err(err).Msg("cannot store the API's certificate; local programs need MW_URL and MW_TOKEN")
+		}
 	}
 	cfg.Advertise = c.String("api-advertise")
 	if cfg.Advertise == "" && (host == "" || net.ParseIP(host).IsUnspecified()) {
@@ -78,14 +83,14 @@ func serveAPI(
 		cfg.CA = func() []byte { return current.File().CACertificates() }
 	}
 	if cfg.Listener, err = listenAPI(host, port); err != nil {
-		return "", nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
+		return login, nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
 	}
 	if err := gate.Check(cfg.Listener.Addr()); err != nil {
-		return "", nil, errors.Join(err, cfg.Listener.Close())
+		return login, nil, errors.Join(err, cfg.Listener.Close())
 	}
 	s, err := server.New(cfg)
 	if err != nil {
-		return "", nil, errors.Join(err, cfg.Listener.Close())
+		return login, nil, errors.Join(err, cfg.Listener.Close())
 	}
 	if m != nil {
 		m.IncludeMetrics(s.WriteMetrics)
@@ -98,7 +103,7 @@ func serveAPI(
 			log.Error().Err(err).Msg("the HTTP API has stopped")
 		}
 	}()
-	url = "http://"
+	url := "http://"
 	if cfg.TLS != nil {
 		url = "https://"
 	}
@@ -107,7 +112,7 @@ func serveAPI(
 		_, port, _ := net.SplitHostPort(advertised)
 		advertised = net.JoinHostPort(name, port)
 	}
-	return url + advertised, func() {
+	return connect.Login{URL: url + advertised, Pin: server.Pin(cfg.Pinned)}, func() {
 		cancel()
 		<-stopped
 	}, nil
@@ -173,13 +178,13 @@ func serveDevAPI(ctx context.Context, c *cli.Context, q *local.Queue, dev local.
 		return login, "", nil, err
 	}
 	signIn := devSignIn(ctx, servers, login.Token, dev.Log)
-	url, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(socket.Sharing{Everyone: dev.Shared}, dev.Log), dev.Log)
+	served, stopAPI, err := serveAPI(c, nil, q.TaskMetrics(), servers, dev.Dir, socket.NewGate(socket.Sharing{Everyone: dev.Shared}, dev.Log), dev.Log)
 	if err != nil {
 		return login, "", nil, err
 	}
-	login.URL, link = url, url
+	login.URL, login.Pin, link = served.URL, served.Pin, served.URL
 	if signIn != "" {
-		link = webui.SignInLink(url, signIn)
+		link = webui.SignInLink(login.URL, signIn)
 	}
 	unlock, _ := lockLocalLogin(syscall.LOCK_NB) // It only keeps masters from replacing the file.
 	withdraw := storeLocalLogin(login)

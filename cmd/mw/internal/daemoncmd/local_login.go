@@ -28,7 +28,8 @@ import (
 )
 
 // The Python and TypeScript libraries use only the HTTP API. A queue without credentials on loopback therefore keeps
-// its URL and an administrator token in a file that only its owner can read. That account can already create any token.
+// its URL, its certificate and an administrator token in a file that only its owner can read. That account can already
+// create any token.
 
 // needsLocalLogin reports whether a master has no credentials, and uses only loopback for its API and its servers.
 func needsLocalLogin(c *cli.Context, servers coordinator.Config, url string) bool {
@@ -44,7 +45,7 @@ func needsLocalLogin(c *cli.Context, servers coordinator.Config, url string) boo
 
 // offerLocalLogin stores a login for a master's API, until the returned function is called. If another process with the
 // same state directory has stored its login, this master takes over when that process exits.
-func offerLocalLogin(ctx context.Context, servers coordinator.Config, url string, log zerolog.Logger) (stop func()) {
+func offerLocalLogin(ctx context.Context, servers coordinator.Config, login connect.Login, log zerolog.Logger) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var offering sync.Mutex     // is held while the login may exist
 	servers.Log = zerolog.Nop() // The master's own session reports outages.
@@ -53,7 +54,6 @@ func offerLocalLogin(ctx context.Context, servers coordinator.Config, url string
 		defer unlock()
 		offering.Lock()
 		defer offering.Unlock()
-		login := connect.Login{URL: url}
 		if err == nil && ctx.Err() == nil {
 			login.Token, err = masterToken(ctx, servers)
 		}
@@ -92,6 +92,9 @@ func lockLocalLogin(flags int) (unlock func(), err error) {
 
 // storeLocalLogin writes the login file, and returns a function that removes it.
 func storeLocalLogin(login connect.Login) (withdraw func()) {
+	if login.Pin == "" && strings.HasPrefix(login.URL, "http://") { // Clients would trust whoever takes the port.
+		return func() {}
+	}
 	path := connect.DevLoginPath()
 	if err := login.Save(path); err != nil {
 		console.Notef("warning: the API token was not stored: %v", err)

@@ -93,12 +93,12 @@ Examples:
 			if cfg.Coordinator.Identities != nil { // Without a token, the API reveals no names.
 				gate = nil
 			}
-			url, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), gate, cfg.Log)
+			login, stopAPI, err := serveAPI(c, m, m.TaskMetrics(), cfg.Coordinator, cmdline.StateDir(), gate, cfg.Log)
 			if err != nil {
 				return err
 			}
 			defer stopAPI()
-			if url != "" {
+			if url := login.URL; url != "" {
 				m.AdvertiseAPI(url)
 				cfg.Log.Info().Str("url", url).Msg("serving the HTTP API and the web UI")
 				serveSignInLink(m, cfg, url)
@@ -108,8 +108,8 @@ Examples:
 			if err := checkConnectivity(c, cfg.Coordinator, 0); err != nil {
 				return interrupt.IgnoreCancellation(ctx, err)
 			}
-			if needsLocalLogin(c, cfg.Coordinator, url) {
-				defer offerLocalLogin(ctx, cfg.Coordinator, url, cfg.Log)()
+			if needsLocalLogin(c, cfg.Coordinator, login.URL) {
+				defer offerLocalLogin(ctx, cfg.Coordinator, login, cfg.Log)()
 			}
 			return interrupt.IgnoreCancellation(ctx, m.Run(ctx))
 		},

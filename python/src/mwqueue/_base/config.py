@@ -24,6 +24,7 @@ class Login:
     token: str = field(repr=False)
     ca: str = field(default="", repr=False)
     attempt_ca: str = field(default="", repr=False)  # trusted in addition
+    pin: str = field(default="", repr=False)  # a local master's certificate, with which its http URL accepts TLS
 
 
 def attempt_login() -> Login | None:
@@ -38,7 +39,7 @@ def attempt_login() -> Login | None:
     stored = None if env.get("MW_URL") else _stored_login("")
     if stored and {master.strip(" /") for master in stored.url.split(",")}.isdisjoint(url.split(",")):
         return None
-    return Login(url, token, attempt_ca=env.get("MW_ATTEMPT_CA", ""))
+    return Login(url, token, attempt_ca=env.get("MW_ATTEMPT_CA", ""), pin=env.get("MW_ATTEMPT_PIN", ""))
 
 
 def find_login(
@@ -50,7 +51,8 @@ def find_login(
     login = _stored_login(url) or Login(url, "")
     if not login.url:
         raise ConfigError(_NO_QUEUE)
-    login = replace(login, token=token or login.token or fallback_token)
+    pin = "" if url and token else login.pin  # The stored login may describe an earlier master.
+    login = replace(login, token=token or login.token or fallback_token, pin=pin)
     if not login.token:
         raise ConfigError(f'there is no token for {login.url}: run "mw login {login.url}", or set MW_TOKEN')
     if not (login.token.isascii() and login.token.isprintable()):
@@ -88,7 +90,8 @@ def _stored_login(url: str) -> Login | None:
     for path in config / "login.json", Path(state) / "dev-login.json":
         try:
             stored = json.loads(path.read_text(encoding="utf-8-sig"))
-            login = Login(str(stored["url"]), str(stored["token"]), str(stored.get("ca", "")))
+            ca, pin = str(stored.get("ca", "")), str(stored.get("pin", ""))
+            login = Login(str(stored["url"]), str(stored["token"]), ca, pin=pin)
         except (FileNotFoundError, NotADirectoryError, PermissionError):
             continue
         except (OSError, ValueError, KeyError, TypeError) as error:

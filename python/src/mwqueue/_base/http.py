@@ -247,19 +247,29 @@ def _close_all(pools: list[deque[http.client.HTTPConnection]]) -> None:
                 pool.pop().close()
 
 
+def _tls_context(login: Login) -> ssl.SSLContext:
+    if login.pin:  # Only the master has the key of this certificate, so no other account can pose as the master.
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname = False
+        context.load_verify_locations(cadata=login.pin)
+        return context
+    context = ssl.create_default_context(cadata=login.ca or None)
+    if login.attempt_ca:  # It can be the master's own certificate.
+        context.load_verify_locations(cadata=login.attempt_ca)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    return context
+
+
 class _Pool:
     """One process's idle connections, by master."""
 
-    def __init__(self, masters: list[SplitResult], ca: str, attempt_ca: str) -> None:
-        self._masters = masters
+    def __init__(self, masters: list[SplitResult], login: Login) -> None:
+        self._masters, self._is_pinned = masters, bool(login.pin)
         self.idle: list[deque[http.client.HTTPConnection]] = [deque() for _ in masters]
         self._tls = None
-        if any(master.scheme == "https" for master in masters):
+        if login.pin or any(master.scheme == "https" for master in masters):
             try:
-                self._tls = ssl.create_default_context(cadata=ca or None)
-                if attempt_ca:  # It can be the master's own certificate.
-                    self._tls.load_verify_locations(cadata=attempt_ca)
-                    self._tls.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+                self._tls = _tls_context(login)
             except (ssl.SSLError, TypeError) as error:
                 raise ConfigError(f"the CA certificate is not in PEM format: {error}") from None
         weakref.finalize(self, _close_all, self.idle)
@@ -269,7 +279,7 @@ class _Pool:
         with contextlib.suppress(IndexError):
             return self.idle[master].pop()
         url = self._masters[master]
-        if url.scheme == "https":
+        if url.scheme == "https" or self._is_pinned:
             return http.client.HTTPSConnection(url.netloc, timeout=timeout, context=self._tls)
         return http.client.HTTPConnection(url.netloc, timeout=timeout)
 
@@ -294,7 +304,7 @@ class Transport:
         self._current = 0
         self._old_master_until = 0.0
         self._untrusted: set[int] = set()  # the masters whose certificate was rejected since the last response
-        self.pool = PerProcess(functools.partial(_Pool, self.masters, login.ca, login.attempt_ca))
+        self.pool = PerProcess(functools.partial(_Pool, self.masters, login))
         self.pool.get()  # validates the CA certificate
 
     def close(self) -> None:
@@ -317,7 +327,8 @@ class Transport:
         self._untrusted.add(master)
         if len(self._untrusted) == len(self.masters):
             self._untrusted.clear()
-            raise ConfigError(f"cannot verify {self.login.url}: {error}; set MW_TLS_CA to the CA's file") from None
+            remedy = "another program has the port" if self.login.pin else "set MW_TLS_CA to the CA's file"
+            raise ConfigError(f"cannot verify {self.login.url}: {error}; {remedy}") from None
 
     def open(
         self,
