@@ -19,8 +19,8 @@ func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string,
 	if err != nil {
 		return "", client.Config{}, err
 	}
-	if servers == "" {
-		servers = strings.Join(cfg.Servers, ",") + cfg.Chroot
+	if selected := strings.Join(cfg.Servers, ",") + cfg.Chroot; servers == "" || servers == selected {
+		servers = selected
 	} else if err := cfg.SetServers(servers); err != nil {
 		return "", client.Config{}, err
 	}
