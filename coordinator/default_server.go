@@ -16,7 +16,7 @@ import (
 const DefaultServer = "127.0.0.1:2181"
 
 // ImpliedServersVariable is set for the commands of a worker that uses [DefaultServer], to the same value as MW_SERVERS.
-// It records that nobody has chosen the address.
+// It records that the address is only the default.
 const ImpliedServersVariable = "MW_SERVERS_IMPLIED"
 
 // ServersFromEnv returns the connect string that a user has named in MW_SERVERS, or "".

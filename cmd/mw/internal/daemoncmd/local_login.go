@@ -92,7 +92,7 @@ func lockLocalLogin(flags int) (unlock func(), err error) {
 
 // storeLocalLogin writes the login file, and returns a function that removes it.
 func storeLocalLogin(login connect.Login) (withdraw func()) {
-	if login.Pin == "" && strings.HasPrefix(login.URL, "http://") { // Clients would trust whoever takes the port.
+	if login.Pin == "" && strings.HasPrefix(login.URL, "http://") { // Clients would trust any process on the port.
 		return func() {}
 	}
 	path := connect.DevLoginPath()
