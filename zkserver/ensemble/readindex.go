@@ -1,7 +1,6 @@
 package ensemble
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"sync"
@@ -21,11 +20,18 @@ type readIndexQueue struct {
 	arrived []chan struct{}
 
 	// The Raft loop owns the fields below.
-	inFlight []chan struct{} // callers that share the in-flight request
-	request  uint64          // sequence number of the in-flight request
-	age      int             // ticks since the request was sent
-	waiting  []readers       // callers that are waiting for their read index to be applied, oldest first
-	applied  uint64          // index of the last applied entry
+	inFlight []readRequest // the unanswered callers, oldest first; only retries add a second group
+	request  uint64        // sequence number of the latest request
+	age      int           // ticks since the latest request was sent
+	waiting  []readers     // callers that are waiting for their read index to be applied, oldest first
+	applied  uint64        // index of the last applied entry
+}
+
+// A readRequest is a group of callers that arrived before the request with its sequence number was
+// sent. The response to that request, or to any later request, is valid for them.
+type readRequest struct {
+	number uint64
+	done   []chan struct{}
 }
 
 // A readers value is a group of ReadIndex callers that may read once the entry at its index is
@@ -35,7 +41,7 @@ type readers struct {
 	done  []chan struct{}
 }
 
-// readIndexTicks is the timeout after which a ReadIndex request is considered lost. The request is
+// readIndexTicks is the timeout after which a ReadIndex request may have been lost. The request is
 // retried in the loop's next turn. At rest, that turn may be a heartbeat interval away, so the retry comes
 // 100 to 350 ms after the request.
 //
@@ -70,12 +76,16 @@ func (r *readIndexQueue) add(done chan struct{}) {
 	signal(r.wake)
 }
 
-// sendRequest sends the next ReadIndex request, if callers are waiting and no request is in flight.
+// sendRequest sends a ReadIndex request if callers are waiting, unless the latest request is in
+// flight and has not timed out.
 func (r *readIndexQueue) sendRequest(rn *raft.RawNode) {
-	if len(r.inFlight) > 0 {
+	if len(r.inFlight) > 0 && r.age < readIndexTicks {
 		return
 	}
-	if r.inFlight = r.take(); len(r.inFlight) > 0 {
+	if arrived := r.take(); len(arrived) > 0 {
+		r.inFlight = append(r.inFlight, readRequest{number: r.request + 1, done: arrived})
+	}
+	if len(r.inFlight) > 0 {
 		r.request++
 		r.age = 0
 		rn.ReadIndex(r.encode())
@@ -90,39 +100,31 @@ func (r *readIndexQueue) take() (arrived []chan struct{}) {
 	return arrived
 }
 
-// encode returns the context bytes that identify the in-flight request. Raft echoes them in its
+// encode returns the context bytes that identify the latest request. Raft echoes them in its
 // response.
 func (r *readIndexQueue) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, r.id)
 	return binary.BigEndian.AppendUint64(b, r.request)
 }
 
-// tick retries a request that has timed out. Raft drops requests while there is no leader, and the
-// network may lose them. tick is called once for every 10 ms that have elapsed.
-func (r *readIndexQueue) tick() {
-	if r.age++; len(r.inFlight) > 0 && r.age >= readIndexTicks {
-		r.retry()
-	}
-}
+// tick is called once for every 10 ms that have elapsed. Requests need a timeout, because Raft drops
+// them while there is no leader, and the network may lose them.
+func (r *readIndexQueue) tick() { r.age++ }
 
-// retry moves the callers of the in-flight request to the next request.
-func (r *readIndexQueue) retry() {
-	if len(r.inFlight) == 0 {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.arrived = append(r.inFlight, r.arrived...)
-	r.inFlight = nil
-}
+// retry makes the latest request time out.
+func (r *readIndexQueue) retry() { r.age = readIndexTicks }
 
-// handleReadState handles Raft's response to a ReadIndex request.
+// handleReadState handles Raft's response to a ReadIndex request. It accepts the response to a request
+// that has timed out, because between distant members every response is that late.
 func (r *readIndexQueue) handleReadState(s raft.ReadState) {
-	if !bytes.Equal(s.RequestCtx, r.encode()) || len(r.inFlight) == 0 {
+	if len(s.RequestCtx) != 16 || binary.BigEndian.Uint64(s.RequestCtx) != r.id {
 		return
 	}
-	r.waiting = append(r.waiting, readers{index: s.Index, done: r.inFlight})
-	r.inFlight = nil
+	answered := binary.BigEndian.Uint64(s.RequestCtx[8:])
+	for len(r.inFlight) > 0 && r.inFlight[0].number <= answered {
+		r.waiting = append(r.waiting, readers{index: s.Index, done: r.inFlight[0].done})
+		r.inFlight = r.inFlight[1:]
+	}
 	r.advance(r.applied)
 }
 
