@@ -13,8 +13,8 @@ import (
 //   - The leader expires no session that a silent member may still be serving: see
 //     [session.Liveness.WaitForMembers].
 //
-// Elections do not depend on the limit. A member whose host refuses connections has exited, and
-// does not count as silent.
+// Elections do not depend on the limit. A refused connection can shorten a member's own service, but
+// never the leader's wait, because a firewall or a proxy may refuse connections for a running member.
 
 const (
 	// contactSlack is added to the configured limit. The last contact can be maxContactPeriod older
@@ -43,22 +43,22 @@ func (s *Server) silenceLimit() time.Duration {
 }
 
 // toleratesSilence reports whether silenceLimit applies instead of noLeaderTimeout. It does not
-// apply before the member has first served clients, or if too many voters have exited for a quorum.
+// apply before the member has first served clients, or if the voters that refuse connections leave no quorum.
 func (s *Server) toleratesSilence() bool {
 	if !s.hasSyncLimit() || s.recovering.Load() {
 		return false
 	}
-	voters, exited := 0, 0
+	voters, refusing := 0, 0
 	for _, m := range s.members() {
 		if m.Observer {
 			continue
 		}
 		voters++
-		if s.transport.HasExited(m.Number) {
-			exited++
+		if s.transport.Refuses(m.Number) {
+			refusing++
 		}
 	}
-	return voters-exited > voters/2
+	return voters-refusing > voters/2
 }
 
 // quorumLoop confirms the leader with a quorum whenever contactLoop wakes it, until ctx ends. A
@@ -87,18 +87,18 @@ func (s *Server) confirmedContact(contact time.Time) time.Time {
 	return contact
 }
 
-// waitForSilentMembers makes this leader's expiries wait for the other members that may be running.
+// waitForSilentMembers makes this leader's expiries wait for the other members.
 func (s *Server) waitForSilentMembers() {
 	if !s.hasSyncLimit() {
 		return
 	}
-	var running []int
+	var others []int
 	for _, m := range s.node.Status().Members { // includes removed members that still serve clients
-		if m.Number != s.cfg.Ensemble.Number && !s.transport.HasExited(m.Number) {
-			running = append(running, m.Number)
+		if m.Number != s.cfg.Ensemble.Number {
+			others = append(others, m.Number)
 		}
 	}
-	s.replica.live.WaitForMembers(running, s.silenceLimit())
+	s.replica.live.WaitForMembers(others, s.silenceLimit())
 }
 
 // overtakes reports whether a request is answered ahead of the pending requests. A ping is, if they

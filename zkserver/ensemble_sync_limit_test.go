@@ -156,28 +156,74 @@ func TestSessionOutlivesItsConnectionToASilentMember(t *testing.T) {
 	})
 }
 
-func TestSyncLimitDelaysNoExpiryWithoutSilence(t *testing.T) {
-	for name, crashes := range map[string]bool{"all members run": false, "the client's member has exited": true} {
-		t.Run(name, func(t *testing.T) {
-			withCluster(t, withSyncLimit, func(r *testCluster) {
-				const timeout = 4 * time.Second
-				a, b := r.followers()
-				g, watcher := r.connect(a, timeout), r.connect(b, 40*time.Second)
-				g.create("/e", ephemeral)
-				g.pingUntil(time.Now().Add(timeout))
-				g.ping()
-				begin := time.Now()
-				time.Sleep(time.Second)
-				if crashes {
-					r.kill(a)
-				}
-				watcher.awaitGone("/e", time.Minute)
-				if took := time.Since(begin); took < timeout || took > timeout+maxContactPeriod+expirySlack {
-					r.Errorf("a session of %v expired after %v", timeout, took)
-				}
-			})
-		})
+// A refused connection does not prove an exit: a firewall or a proxy may refuse it for a running member.
+func TestSessionOutlivesItsConnectionToAMemberBehindAFirewall(t *testing.T) {
+	forEachSilence(t, partitions[:3], func(r *testCluster, n int, links [][2]int) {
+		const timeout = 6 * time.Second
+		g, rival := r.connect(n, timeout), r.connect(n%3+1, 40*time.Second)
+		g.create("/lock", ephemeral)
+		r.net.setCut(true, links...)
+		r.net.reject(n)
+		if g.pingUntil(time.Now().Add(time.Minute)) {
+			r.Fatal("the client is still connected")
+		}
+		if took := rival.awaitGone("/lock", time.Minute); took < timeout/3-expirySlack {
+			r.Errorf("the lock was released %v after its owner was disconnected", took)
+		}
+	})
+}
+
+// The round trip for a quorum's confirmation can take longer than the interval between its retries.
+func TestSyncLimitKeepsClientsOfDistantMembers(t *testing.T) {
+	withCluster(t, withSyncLimit, func(r *testCluster) {
+		a, b := r.followers()
+		g, writer := r.connect(a, 30*time.Second), r.connect(b, 30*time.Second)
+		writer.create("/e", ephemeral)
+		r.net.setDistance(40 * time.Millisecond)
+		for end := time.Now().Add(2 * testSyncLimit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+			writer.send(1, wire.OpSetData, &wire.SetDataRequest{Path: "/e", Version: -1})
+			g.ping()
+		}
+		if code := g.do(wire.OpSync, &wire.PathRequest{Path: "/"}, nil); code != wire.OK {
+			r.Errorf("sync: %v", code)
+		}
+	})
+}
+
+// awaitTimelyExpiry checks that a silent client of member n expires after its session timeout.
+func (r *testCluster) awaitTimelyExpiry(n int) {
+	r.Helper()
+	const timeout = 4 * time.Second
+	g, watcher := r.connect(n, timeout), r.connect(n, 40*time.Second)
+	g.create("/e", ephemeral)
+	if took := watcher.awaitGone("/e", time.Minute); took < timeout-expirySlack || took > timeout+maxContactPeriod+expirySlack {
+		r.Errorf("a session of %v expired after %v", timeout, took)
 	}
+}
+
+func TestSyncLimitDelaysNoExpiryWithoutSilence(t *testing.T) {
+	withCluster(t, withSyncLimit, func(r *testCluster) {
+		r.awaitTimelyExpiry(aFollower(r))
+	})
+}
+
+func TestExpiriesAreTimelyAgainWhileAMemberStaysDown(t *testing.T) {
+	withCluster(t, withSyncLimit, func(r *testCluster) {
+		down, other := r.followers()
+		leader := r.leader()
+		r.cutOff(down)
+		time.Sleep(testSyncLimit + contactSlack)
+		r.awaitTimelyExpiry(other)
+
+		// A new leader has no record of the member's last contact, so it waits once more.
+		r.kill(leader)
+		r.start(leader)
+		r.await("a new leader", func() bool {
+			return r.servers[leader].serves() && r.servers[other].node.Role().HasLeader
+		})
+		time.Sleep(testSyncLimit + contactSlack)
+		r.awaitTimelyExpiry(other)
+	})
 }
 
 func TestSyncLimitDoesNotApplyIfTheQuorumHasExited(t *testing.T) {

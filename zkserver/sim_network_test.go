@@ -19,14 +19,16 @@ type simNet struct {
 	rng       *rand.Rand
 	changed   chan struct{} // closed and replaced when a link or connection changes
 	delay     time.Duration // the maximum latency, apart from occasional spikes
+	distance  time.Duration // the additional latency of data between members
 	cut       map[[2]int]bool
+	rejected  map[[2]int]bool // links on which a firewall refuses connections
 	stuck     map[simStream]bool
 	listeners map[string]*simListener
 	conns     map[*simConn]bool // holds both ends of each connection
 }
 
 func newSimNet(rng *rand.Rand, delay time.Duration) *simNet {
-	return &simNet{rng: rng, changed: make(chan struct{}), delay: delay, cut: map[[2]int]bool{}, stuck: map[simStream]bool{}, listeners: map[string]*simListener{}, conns: map[*simConn]bool{}}
+	return &simNet{rng: rng, changed: make(chan struct{}), delay: delay, cut: map[[2]int]bool{}, rejected: map[[2]int]bool{}, stuck: map[simStream]bool{}, listeners: map[string]*simListener{}, conns: map[*simConn]bool{}}
 }
 
 // changedLocked wakes every waiting goroutine, unlike wakeLocked, which wakes only the reader of
@@ -54,6 +56,28 @@ func (n *simNet) setCut(cut bool, links ...[2]int) {
 		n.cut[link] = cut
 	}
 	n.changedLocked()
+}
+
+// reject makes a site's firewall reset the connections from other members, and refuse new ones.
+func (n *simNet) reject(site int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, l := range n.listeners {
+		n.rejected[[2]int{l.site, site}] = true
+	}
+	for c := range n.conns {
+		if c.site != 0 && c.other.site == site && c.stream != 0 {
+			c.closeLocked()
+		}
+	}
+	n.changedLocked()
+}
+
+// setDistance adds latency to all data between members.
+func (n *simNet) setDistance(latency time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distance = latency
 }
 
 // A simStream identifies one kind of traffic from one member to another: see package tcp.
@@ -148,7 +172,7 @@ func (n *simNet) dial(ctx context.Context, from int, addr string) (net.Conn, err
 		switch left := time.Until(due); {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case l == nil && left <= 0:
+		case (l == nil || n.rejected[[2]int{from, l.site}]) && left <= 0:
 			return nil, &net.OpError{Op: "dial", Net: "sim", Err: syscall.ECONNREFUSED}
 		case reached && left <= 0:
 			near, far := newSimConn(n, from), newSimConn(n, l.site)
@@ -322,6 +346,9 @@ func (c *simConn) Write(b []byte) (int, error) {
 func (c *simConn) sendLocked(b []byte) {
 	now := time.Now()
 	due := now.Add(c.net.latency())
+	if c.site != 0 && c.other.site != 0 {
+		due = due.Add(c.net.distance)
+	}
 	if q := c.other.arriving; len(q) > 0 {
 		last := q[len(q)-1]
 		if last.due.After(due) || b == nil && last.sent.Equal(now) {

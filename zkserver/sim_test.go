@@ -62,6 +62,9 @@ type simProfile struct {
 
 	// linearizable sets Config.LinearizableReads.
 	linearizable bool
+
+	// syncLimit sets Ensemble.SyncLimit.
+	syncLimit int
 }
 
 // simStats counts the faults, watch events and operations of a run.
@@ -73,6 +76,9 @@ type simStats struct {
 func simProfileOf(seed uint64) simProfile {
 	p := simProfile{members: 3, clients: 9, length: 6 * time.Second, delay: time.Millisecond, faults: 300 * time.Millisecond, snapshots: 200}
 	p.linearizable = seed/4%2 == 0
+	if seed%3 == 0 {
+		p.syncLimit = 2 // some cuts outlast this limit and contactSlack
+	}
 	switch seed % 4 {
 	case 1:
 		p.members = 5
@@ -278,7 +284,7 @@ func (m *simServer) boot() {
 		Dir: "/data", FS: m.disk, Listener: s.net.listen(m.number, clientAddr(m.number)), Tick: 100 * time.Millisecond, MaxFrame: 16 << 10,
 		LinearizableReads: s.profile.linearizable, SnapshotEntries: s.profile.snapshots, SegmentBytes: 64 << 10, Log: s.log.With().Int("at", m.number).Logger(),
 	}
-	cfg.Ensemble = Ensemble{Number: m.number, Listener: s.net.listen(m.number, peerAddr(m.number))}
+	cfg.Ensemble = Ensemble{Number: m.number, SyncLimit: s.profile.syncLimit, Listener: s.net.listen(m.number, peerAddr(m.number))}
 	for n := 1; n <= s.profile.members; n++ {
 		cfg.Ensemble.Members = append(cfg.Ensemble.Members, Member{Number: n, Address: peerAddr(n)})
 	}

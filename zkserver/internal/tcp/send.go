@@ -33,7 +33,7 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 		q.take(nil)
 		c, err := t.dial(ctx, r, m.Member, s)
 		if s == streamRaft {
-			m.exited.Store(errors.Is(err, syscall.ECONNREFUSED))
+			m.refuses.Store(errors.Is(err, syscall.ECONNREFUSED))
 		}
 		if err == nil {
 			if first {

@@ -84,7 +84,7 @@ type member struct {
 	ensemble.Member
 	raft, frames *queue
 	stop         context.CancelFunc // nil before Run
-	exited       atomic.Bool        // the member's host refused the latest connection for Raft messages
+	refuses      atomic.Bool        // the member's host refused the latest connection for Raft messages
 }
 
 // New returns a Transport. It sends nothing until Run is called.
@@ -131,11 +131,11 @@ func (t *Transport) member(number int) *member {
 	return t.members[number]
 }
 
-// HasExited reports whether a member's process is not running, because its host has refused the
-// latest connection.
-func (t *Transport) HasExited(number int) bool {
+// Refuses reports whether the latest connection to a member was refused. The member has probably
+// exited, but a firewall or a proxy can have the same effect.
+func (t *Transport) Refuses(number int) bool {
 	m := t.member(number)
-	return m != nil && m.exited.Load()
+	return m != nil && m.refuses.Load()
 }
 
 // address returns a member's address, or "" if the member is unknown.
