@@ -37,12 +37,30 @@ func ReadPosition(dirs ...string) (Position, error) {
 
 // LastZxid returns the highest zxid in the snapshots and logs in dirs. Unlike [ReadPosition], it counts every
 // snapshot, because a snapshot from a leader or from [Write] has transactions that are in no log.
+// The result is 0 in an ensemble that has only held elections.
 func LastZxid(dirs ...string) (int64, error) {
 	p, snapshots, err := readPosition(dirs)
+	onlyElections := p.Zxid == 0
 	for _, s := range snapshots {
-		p.Zxid = max(p.Zxid, s.zxid)
+		if s.zxid > p.Zxid && !(onlyElections && isElection(s.zxid) && isUnwritten(s.path)) {
+			p.Zxid = s.zxid
+		}
 	}
 	return p.Zxid, err
+}
+
+// isUnwritten reports whether a snapshot is intact, and no transaction has changed its tree.
+func isUnwritten(path string) bool {
+	state, err := readSnapshot(path)
+	if err != nil {
+		return false
+	}
+	for _, z := range state.Znodes {
+		if !isElection(z.Czxid) || !isElection(z.Mzxid) || !isElection(z.Pzxid) {
+			return false
+		}
+	}
+	return true
 }
 
 // EpochStart returns the zxid that starts the last epoch in which the member with this dataDir has led, or has
