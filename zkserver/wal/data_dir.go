@@ -76,7 +76,7 @@ func (d *directory) checkNotForeign() error {
 		return nil
 	}
 	for _, name := range names {
-		if !isLogFile(name) && name != "lost+found" {
+		if !IsLogFile(name) && name != "lost+found" {
 			return fmt.Errorf("data directory %s: %w: it has no %s but contains other files, such as %s; use an empty directory or one that mw created",
 				d.path, ErrForeign, identityFile, name)
 		}
@@ -84,8 +84,8 @@ func (d *directory) checkNotForeign() error {
 	return nil
 }
 
-// isLogFile reports whether name is one of the file names that this package uses.
-func isLogFile(name string) bool {
+// IsLogFile reports whether name is one of the file names that this package uses.
+func IsLogFile(name string) bool {
 	switch name {
 	case lockFile, identityFile, watermarkFile, listFile:
 		return true
@@ -100,7 +100,7 @@ func isLogFile(name string) bool {
 // isTempFile reports whether name is the name of one of this package's incomplete files.
 func isTempFile(name string) bool {
 	name, ok := strings.CutSuffix(name, tempSuffix)
-	return ok && !strings.HasSuffix(name, tempSuffix) && isLogFile(name)
+	return ok && !strings.HasSuffix(name, tempSuffix) && IsLogFile(name)
 }
 
 // loadIdentity reads the identity file, or creates it in a new directory.
@@ -117,7 +117,7 @@ func (d *directory) loadIdentity(extra func() []byte) error {
 		return fmt.Errorf("list data directory: %w", err)
 	}
 	for _, name := range names {
-		if isLogFile(name) && name != lockFile && !isTempFile(name) {
+		if IsLogFile(name) && name != lockFile && !isTempFile(name) {
 			return &DamageError{File: d.file(identityFile), Reason: "missing, but there is " + name}
 		}
 	}

@@ -27,41 +27,41 @@ func (b *Backup) Restore(dir string) error {
 }
 
 // Import is like [Backup.Restore], but creates the data directory from a tree and its last zxid,
-// without sessions. It replaces the directory of a stopped member that has never joined an ensemble.
+// without sessions. It replaces the empty log of a stopped member that has never joined an ensemble.
 // The caller must not use the tree afterwards.
 func Import(dir string, t *tree.Tree) error {
-	if err := emptyIfNeverJoined(dir); err != nil {
-		return fmt.Errorf("zkserver: %w", err)
-	}
-	return createDir(dir, time.Now().UnixMilli(), snapshot.State{Zxid: t.LastZxid(), Sessions: session.NewTable(nil), Tree: t})
-}
-
-// emptyIfNeverJoined empties dir if it belongs to a member that was started, but has never joined an ensemble.
-func emptyIfNeverJoined(dir string) error {
+	ms, state := time.Now().UnixMilli(), snapshot.State{Zxid: t.LastZxid(), Sessions: session.NewTable(nil), Tree: t}
 	if _, err := os.Stat(filepath.Join(dir, identityName)); err != nil {
-		return nil // createDir checks the directory
+		return createDir(dir, ms, state)
 	}
 	lock, err := wal.OS.Lock(filepath.Join(dir, lockName))
 	if err != nil {
-		return err
+		return fmt.Errorf("zkserver: %w", err)
 	}
 	defer lock.Close()
-	if info, err := ensemble.ReadDirInfo(dir); err != nil || info.HasData {
-		return err
+	if err := removeUnusedLog(dir); err != nil {
+		return fmt.Errorf("zkserver: %w", err)
 	}
-	entries, err := os.ReadDir(dir)
+	return writeDir(dir, true, ms, state)
+}
+
+// removeUnusedLog removes the log of a member that has never joined an ensemble, and fails for any other server.
+// The identity stays until the import replaces it, so that an interrupted import can be repeated.
+func removeUnusedLog(dir string) error {
+	info, err := ensemble.ReadDirInfo(dir)
 	if err != nil {
 		return err
 	}
+	if info.HasData {
+		return fmt.Errorf("%s is not empty: use a new directory", dir)
+	}
+	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.IsDir() || e.Name() == identityName {
-			continue
-		}
-		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-			return err
+		if name := e.Name(); wal.IsLogFile(name) && name != identityName && name != lockName {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
 		}
 	}
-	return os.Remove(filepath.Join(dir, identityName)) // last, so that an interrupted call can be repeated
+	return err
 }
 
 const (
@@ -70,16 +70,21 @@ const (
 	partPrefix   = ".part-"
 )
 
-// createDir atomically creates a data directory. A new directory is written under a temporary name
-// and then renamed. An existing directory may be a mount point, which cannot be replaced and may be
-// the only place with enough space. In that case the files are staged in a subdirectory and then
-// moved up, with the identity file last.
+// createDir writes a data directory, which must be missing or empty.
 func createDir(dir string, ms int64, state snapshot.State) error {
 	dir = filepath.Clean(dir)
 	exists, err := checkEmpty(dir)
 	if err != nil {
 		return err
 	}
+	return writeDir(dir, exists, ms, state)
+}
+
+// writeDir atomically writes a data directory. A new directory is written under a temporary name
+// and then renamed. An existing directory may be a mount point, which cannot be replaced and may be
+// the only place with enough space. In that case the files are staged in a subdirectory and then
+// moved up, with the identity file last.
+func writeDir(dir string, exists bool, ms int64, state snapshot.State) error {
 	parent, pattern := dir, partPrefix
 	if !exists {
 		parent, pattern = filepath.Dir(dir), "."+strings.TrimPrefix(filepath.Base(dir), ".")+partPrefix
