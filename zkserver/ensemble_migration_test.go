@@ -195,7 +195,7 @@ func TestEmptyEnsembleIsFoundedOnceApacheDataIsMovedAway(t *testing.T) {
 }
 
 func TestMemberWithDataRefusesAnEmptyEnsemble(t *testing.T) {
-	for members, want := range map[string]error{"BBA": ErrNotImported, "BBI": ensemble.ErrSecondEnsemble} {
+	for members, want := range map[string]error{"BBA": ErrNotImported, "BBI": ErrSecondEnsemble} {
 		withMigration(t, members, func(m migration) {
 			m.startAll(1, 2)
 			m.settle()
@@ -235,7 +235,7 @@ func TestImportOnTwoMembersIsRefused(t *testing.T) {
 		m.startAll(1, 2)
 		m.awaitTree()
 		m.start(3)
-		m.awaitFailure(3, ensemble.ErrSecondEnsemble)
+		m.awaitFailure(3, ErrSecondEnsemble)
 	})
 }
 

@@ -67,6 +67,9 @@ var (
 	ErrNotImported = ensemble.ErrNotImported
 )
 
+// ErrSecondEnsemble means that both this member and another have data, but not from the same ensemble.
+var ErrSecondEnsemble = ensemble.ErrSecondEnsemble
+
 // standalone reports whether no members are configured.
 func (e *Ensemble) standalone() bool { return len(e.Members) == 0 }
 

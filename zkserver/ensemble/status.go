@@ -18,7 +18,7 @@ type Status struct {
 
 	HasLeader bool
 
-	// Waiting is the reason why a [Predecessor] keeps the node from founding an ensemble, or "".
+	// Waiting is the reason why a [Predecessor] or another member's data keeps the node from founding an ensemble, or "".
 	Waiting string
 
 	// Members is nil unless the node is the leader.

@@ -46,7 +46,7 @@ const (
 // A server whose directory comes from a backup or a standalone server is already a single-voter
 // ensemble, and could elect itself immediately. Instead, it waits until a majority of the listed
 // voters are up and all the others are new. It fails with ErrSecond if another server belongs to an
-// ensemble or has data of its own.
+// ensemble or has data of its own. The new servers that receive its greeting found no ensemble.
 //
 // Servers with data of Apache ZooKeeper follow further rules: see [Predecessor].
 type Bootstrap struct {
@@ -69,10 +69,10 @@ type Bootstrap struct {
 	log      zerolog.Logger
 	warned   map[warning]bool
 
-	// unimported lists the servers whose last greeting was a FrameUnimported. A server stays listed while it is
-	// down, because it may have been stopped for the import.
-	unimported []int
-	dataUntil  int // tick until which the last frame from a server with data counts as recent
+	// withData maps the servers whose last greeting was a FrameHasData or a FrameUnimported to that kind. A server
+	// stays listed while it is down, because it may have crashed, or have been stopped for the import.
+	withData  map[int]byte
+	dataUntil int // tick until which the last frame from a server with data counts as recent
 }
 
 type hello struct {
@@ -92,7 +92,7 @@ func NewBootstrap(id Identity, members []Member, join bool, log zerolog.Logger) 
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.Number, b.Number) })
 	b := &Bootstrap{
 		ID: id, HasData: id.InEnsemble(), Members: members, Founder: -1, Waits: join,
-		hash: hashOf(members), hellos: make([]hello, len(members)), log: log,
+		hash: hashOf(members), hellos: make([]hello, len(members)), log: log, withData: map[int]byte{},
 	}
 	if i := slices.IndexFunc(members, func(m Member) bool { return !m.Observer }); i >= 0 {
 		b.Founder = members[i].Number
@@ -123,7 +123,7 @@ func (b *Bootstrap) Hello() []byte {
 
 // mayFound reports whether this server may take part in founding an empty ensemble.
 func (b *Bootstrap) mayFound() bool {
-	return !b.Waits && !b.Predecessor.HasData && !b.Predecessor.NoEmptyTree && len(b.unimported) == 0
+	return !b.Waits && !b.Predecessor.HasData && !b.Predecessor.NoEmptyTree && len(b.withData) == 0
 }
 
 // Tick advances the bootstrap, and may complete it. It must be called every 100 ms.
@@ -202,6 +202,8 @@ func (b *Bootstrap) Receive(from int, frame []byte) {
 		b.dataUntil = b.ticks + waitTicks
 	}
 	switch {
+	case !b.HasData && (kind == FrameHasData || kind == FrameUnimported):
+		b.withData[from] = kind
 	case kind == FrameUnimported:
 		b.handleUnimported(from, directory, int64(number))
 	case b.HasData && kind == FrameHello:
@@ -209,10 +211,10 @@ func (b *Bootstrap) Receive(from int, frame []byte) {
 		// incomplete list.
 		b.handleHello(from, directory, b.hash)
 	case b.HasData && kind == FrameHasData:
-		b.failAsSecond(from, "also has data: keep the data directory of one member, and move the others away")
+		b.failAsSecond(from, "also has data: keep the data of only one member, and start the others with empty directories")
 	case b.HasData:
 	case kind == FrameHello:
-		b.unimported = slices.DeleteFunc(b.unimported, func(n int) bool { return n == from })
+		delete(b.withData, from)
 		b.handleHello(from, directory, number)
 	case directory == b.ID.Directory:
 		b.handleReply(from, kind, number, frame[GreetingBytes:])

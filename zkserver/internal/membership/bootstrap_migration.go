@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -28,38 +29,37 @@ var (
 	ErrOutdatedImport = errors.New("ensemble: this member's data is outdated")
 
 	// ErrNotImported stops the server with the newer transactions, if the ensemble already exists.
-	ErrNotImported = errors.New("ensemble: the running ensemble lacks Apache ZooKeeper's data")
+	ErrNotImported = errors.New("ensemble: the running ensemble may lack Apache ZooKeeper's data")
 )
 
-// Waiting returns the reason why the server's [Predecessor] or another server's prevents a new ensemble, with the
-// remedy. It returns "" if there is no such reason, or if a server with data is up.
+// Waiting returns the reason why the server's [Predecessor] or another server's data prevents a new ensemble, with
+// the remedy. It returns "" if there is no such reason, or if a server with data is up.
 func (b *Bootstrap) Waiting() string {
-	const forImport = `waiting for the member with the imported data; if there is none, stop the last leader, and run "mw server import --config zoo.cfg" there`
+	const forImport = `waiting for the member with the imported data; if there is none, stop mw on ZooKeeper's last leader, and run "mw server import --config zoo.cfg" there`
 	switch {
 	case b.HasData || b.Joined || b.ticks < b.dataUntil:
 		return ""
 	case b.Predecessor.HasData:
 		return "this member has Apache ZooKeeper's data: " + forImport
-	case len(b.unimported) > 0:
-		return fmt.Sprintf("member %d has Apache ZooKeeper's data: %s", slices.Min(b.unimported), forImport)
+	case len(b.withData) > 0:
+		n := slices.Min(slices.Collect(maps.Keys(b.withData)))
+		if b.withData[n] == FrameHasData {
+			return fmt.Sprintf("member %d has data, but is unreachable: start it again; to found an empty ensemble instead, restart the other members", n)
+		}
+		return fmt.Sprintf("member %d has Apache ZooKeeper's data: %s", n, forImport)
 	case b.Predecessor.NoEmptyTree:
 		return `db.autocreate is false: waiting for a member with data; to found an empty ensemble, create the file "initialize" in dataDir on every member, and restart them`
 	}
 	return ""
 }
 
-// handleUnimported handles the greeting of a server whose Apache ZooKeeper data ends at zxid.
+// handleUnimported compares this server's data with another server's Apache ZooKeeper data, which ends at zxid.
 func (b *Bootstrap) handleUnimported(from int, directory uint64, zxid int64) {
-	switch {
-	case !b.HasData:
-		if !slices.Contains(b.unimported, from) {
-			b.unimported = append(b.unimported, from)
-		}
-	case zxid > b.ID.BaseZxid:
+	if zxid > b.ID.BaseZxid {
 		b.Err = fmt.Errorf("%w: member %d has transactions of Apache ZooKeeper up to zxid %#x, but %s", ErrOutdatedImport, from, zxid, describeBase(b.ID.BaseZxid))
-	default:
-		b.handleHello(from, directory, b.hash)
+		return
 	}
+	b.handleHello(from, directory, b.hash)
 }
 
 // handleLacks handles the refusal of an ensemble that started at the zxid base.
@@ -71,7 +71,7 @@ func (b *Bootstrap) handleLacks(base int64) {
 
 func describeBase(zxid int64) string {
 	if zxid == 0 {
-		return "no import is recorded"
+		return "no import is recorded: the data began with an empty tree, or under a release before 1.7.0"
 	}
 	return fmt.Sprintf("the import or restore ends at zxid %#x", zxid)
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/rs/zerolog"
@@ -39,5 +40,22 @@ func TestBaseZxidReachesNewMembers(t *testing.T) {
 	stored, err := DecodeIdentity(b.ID.Encode())
 	if err != nil || stored.BaseZxid != id.BaseZxid || stored.Joined != 9 {
 		t.Errorf("got %+v, %v", stored, err)
+	}
+}
+
+func TestFounderWaitsForACrashedServerWithData(t *testing.T) {
+	all := bootstrapsOf(1, 2, 3)
+	imported := NewBootstrap(NewStandalone().Enlist(3), membersOf(1, 2, 3), false, zerolog.Nop())
+	all[0].Receive(3, imported.Hello())
+	for range 2 * GatherTicks {
+		all[0].Receive(2, all[1].Hello())
+		all[0].Tick()
+	}
+	if got := all[0].Waiting(); all[0].Joined || !strings.HasPrefix(got, "member 3 has data") {
+		t.Fatalf("joined %v, waiting for %q", all[0].Joined, got)
+	}
+	all[0].Receive(3, all[2].Hello()) // member 3 returns with an empty directory
+	if all[0].Tick(); !all[0].Joined {
+		t.Error("not founded by three new members")
 	}
 }

@@ -178,7 +178,7 @@ func TestInteropEnsembleMigration(t *testing.T) {
 		pollTree(t, members[0])
 		serve(t, members[3-leader])
 		err := serve(t, members[0]).cmd.Wait()
-		if log, _ := os.ReadFile(members[0].dir + "/mw.log"); err == nil || !strings.Contains(string(log), "import on the last leader") {
+		if log, _ := os.ReadFile(members[0].dir + "/mw.log"); err == nil || !strings.Contains(string(log), "import on the member that has those transactions") {
 			t.Errorf("the member exited with %v:\n%s", err, log)
 		}
 	})

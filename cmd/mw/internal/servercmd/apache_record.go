@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/sys/filetree"
 	"github.com/mwqueue/mw/zkserver/apache"
 )
@@ -75,9 +76,11 @@ func (r apacheRecord) provesOutdated(now apache.Position) bool {
 	return now.After(r.position())
 }
 
-func describeNewerData(apacheDirs []string, now apache.Position, dir string) string {
-	return fmt.Sprintf("%s contains transactions of Apache ZooKeeper that %s lacks, up to %s",
+// newerDataError refuses the data directory dir, because ZooKeeper's data has advanced to now.
+func newerDataError(apacheDirs []string, now apache.Position, dir, hint string) error {
+	err := fmt.Errorf("%s contains transactions of Apache ZooKeeper that %s lacks, up to %s",
 		apacheDirs[len(apacheDirs)-1], dir, describePosition(now))
+	return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: hint}
 }
 
 func describePosition(p apache.Position) string {

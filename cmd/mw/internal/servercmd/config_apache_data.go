@@ -31,9 +31,8 @@ func (s *settings) chooseData(c *cli.Context, cfg *zkserver.Config) (err error) 
 	// A standalone server with its own directory may be a trial next to a running ZooKeeper.
 	replacesApache := !s.ownData(c) || s.isEnsemble(c) && s.Given("dataDir")
 	if !replacesApache {
-		s.warnIfImportIsOutdated(cfg.Dir)
-		if !s.NoEmptyDatabase {
-			return nil
+		if err := checkImportSource(cfg.Dir); err != nil || !s.NoEmptyDatabase {
+			return err
 		}
 	}
 	info, err := zkserver.ReadDirInfo(cfg.Dir)
@@ -53,9 +52,6 @@ func (s *settings) chooseData(c *cli.Context, cfg *zkserver.Config) (err error) 
 // checkRestart fails if the server has data, and would refuse to start with it. Before the import, it accepts
 // Apache ZooKeeper's data.
 func (s *settings) checkRestart(c *cli.Context, cfg *zkserver.Config) error {
-	if s.name == "" {
-		return nil
-	}
 	dir, err := s.dataDirectory(c)
 	if err != nil {
 		return err
@@ -153,7 +149,6 @@ func (s *settings) checkNewerApacheData(c *cli.Context, dir string, baseZxid int
 	if err != nil {
 		return uncheckedError(err)
 	}
-	newer := describeNewerData(s.apacheDirs(), now.position(), dir)
 	var outdated bool
 	switch record, err := readApacheRecord(dir); {
 	case err == nil:
@@ -162,16 +157,17 @@ func (s *settings) checkNewerApacheData(c *cli.Context, dir string, baseZxid int
 		outdated = record.provesOutdated(now.position()) || neverImported && now.Zxid != 0
 	case !errors.Is(err, fs.ErrNotExist):
 		return cmdline.WithHint(err, "the server needs this file to detect newer data of Apache ZooKeeper; if there is none, remove the file")
-	case baseZxid != 0: // the first start after a restore
-		outdated, s.record = now.Zxid > baseZxid, &now
 	default:
-		// A release before 1.7.0 has created the directory without a record. A file's time is too weak a reason to refuse it.
-		if identity, err := os.Stat(filepath.Join(dir, "IDENTITY")); err == nil && now.Time.After(identity.ModTime()) {
-			s.warnf("dataDir", "may be outdated: %s; %s", newer, s.twoHistoriesHint(c, dir))
+		// A restore, or a release before 1.7.0, has created the directory without a record. A restore skips epochs,
+		// so its zxid alone does not reveal that ZooKeeper has run since.
+		identity, err := os.Stat(filepath.Join(dir, "IDENTITY"))
+		outdated = err == nil && now.Time.After(identity.ModTime())
+		if baseZxid != 0 {
+			outdated, s.record = outdated || now.Zxid > baseZxid, &now
 		}
 	}
 	if outdated {
-		return &cmdline.Failure{Err: errors.New(newer), Code: cmdline.ExitUsage, Hint: s.twoHistoriesHint(c, dir)}
+		return newerDataError(s.apacheDirs(), now.position(), dir, s.twoHistoriesHint(c, dir))
 	}
 	return nil
 }
@@ -228,17 +224,20 @@ func ownershipHint(err error, dir string) error {
 	return cmdline.WithHint(err, "the user that runs the server must own the data; after a restore or an import as root, run chown -R USER %s", dir)
 }
 
-// warnIfImportIsOutdated warns if the source of the import in dir has newer transactions. It applies to a
-// directory outside the dataDir of a zoo.cfg, which may be a trial copy of a running server.
-func (s *settings) warnIfImportIsOutdated(dir string) {
+// checkImportSource fails if the source of the import in dir has newer transactions. It applies to a directory outside
+// the dataDir of a zoo.cfg. ZooKeeper may still be in use there, so the remedy leaves its files alone.
+func checkImportSource(dir string) error {
 	record, err := readApacheRecord(dir)
 	if err != nil {
-		return // nothing was imported
+		return nil // nothing was imported
 	}
 	now, err := apache.ReadPosition(record.Dirs...)
-	if err == nil && now.After(record.position()) {
-		s.warnf("the import", "is outdated: %s; import again into an empty directory, or move version-2 away", describeNewerData(record.Dirs, now, dir))
+	if err != nil || !now.After(record.position()) { // the server's user may have no access to the source
+		return nil
 	}
+	hint := fmt.Sprintf("to keep mw's data, as in a trial, remove the file %s; to replace it with ZooKeeper's data, move %s away and import again",
+		filepath.Join(dir, apacheRecordFile), dir)
+	return newerDataError(record.Dirs, now, dir, hint)
 }
 
 // importCommand returns the command that imports Apache ZooKeeper's data into dir.
@@ -257,18 +256,22 @@ func (s *settings) importCommand(c *cli.Context, dir string) string {
 func (s *settings) twoHistoriesHint(c *cli.Context, dir string) string {
 	again := fmt.Sprintf("move %s away and run %s", dir, s.importCommand(c, dir))
 	if s.isEnsemble(c) {
-		again = fmt.Sprintf("stop all members, move %s away on each, and run %s on the last leader", dir, s.importCommand(c, dir))
+		again = fmt.Sprintf("stop all members, move %s away on each, and run %s on ZooKeeper's last leader", dir, s.importCommand(c, dir))
 	}
-	return "to use ZooKeeper's data, " + again + "; to keep mw's data, move version-2 away"
+	return "to keep mw's data, move version-2 away; to replace it with ZooKeeper's data, " + again
 }
 
-// migrationHint adds the remedy if a member has stopped in order to keep Apache ZooKeeper's transactions.
+// migrationHint adds the remedy if a member has stopped because of an import, or for lack of one.
 func (s *settings) migrationHint(c *cli.Context, err error, dir string) error {
 	switch {
 	case errors.Is(err, zkserver.ErrOutdatedImport):
-		return cmdline.WithHint(err, "move %s away, and import on the last leader, which has the newest data; to discard those transactions instead, move version-2 away on the member that has them", dir)
+		return cmdline.WithHint(err, "move %s away, and import on the member that has those transactions; to discard them instead, move version-2 away on that member", dir)
 	case errors.Is(err, zkserver.ErrNotImported):
 		return cmdline.WithHint(err, "%s", s.twoHistoriesHint(c, dir))
+	case errors.Is(err, zkserver.ErrSecondEnsemble):
+		if found, _ := s.findApacheData(); found != "" && s.Given("dataDir") {
+			return cmdline.WithHint(err, "only one member needs an import; to let this member copy the other's data, move %s away, leave version-2 in place, and start again", dir)
+		}
 	}
 	return err
 }

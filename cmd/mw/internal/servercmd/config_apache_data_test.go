@@ -56,6 +56,11 @@ func (s apacheSite) write(name, text string) {
 
 func (s apacheSite) runApacheAgain() { s.write("logs/version-2/log.1", string(s.log)) }
 
+// setCreationYear dates mw's data directory before or after ZooKeeper's log.
+func (s apacheSite) setCreationYear(year int) {
+	s.must(os.Chtimes("logs/mw/IDENTITY", time.Time{}, time.Date(year, 6, 1, 0, 0, 0, 0, time.UTC)))
+}
+
 func (s apacheSite) removeApacheData() {
 	s.must(errors.Join(os.RemoveAll("data/version-2"), os.RemoveAll("logs/version-2")))
 }
@@ -145,19 +150,35 @@ func TestRestoredDataStartsNextToOlderApacheData(t *testing.T) {
 	s.must(s.run(nil, "backup --data logs/mw backup"))
 	s.must(os.RemoveAll("logs/mw"))
 	s.must(s.run(nil, "restore --data logs/mw backup"))
+	s.setCreationYear(1970)
+	s.mustRefuse("lacks")
+	s.setCreationYear(2037)
 	s.mustStart()
 	s.runApacheAgain()
 	s.mustRefuse("lacks")
 }
 
-func TestTrialImportWarnsAboutNewerApacheData(t *testing.T) {
+func TestOutdatedImportOutsideDataDirIsRefused(t *testing.T) {
 	s := newApacheSite(t, "")
-	s.must(s.run(nil, "import --data trial --log-dir logs data"))
+	s.must(s.run(nil, "import --data other --log-dir logs data"))
+	s.must(s.run(nil, "--data other --check"))
 	s.runApacheAgain()
-	given := new(settings)
-	if given.warnIfImportIsOutdated("trial"); len(given.Warnings) != 1 {
-		t.Errorf("got the warnings %q", given.Warnings)
-	}
+	s.mustFail(s.run(nil, "--data other --check"), "lacks, up to zxid 0xb")
+	s.must(os.Remove("other/" + apacheRecordFile))
+	s.must(s.run(nil, "--data other --check"))
+}
+
+// Releases before 1.7.0 store neither a record nor a base zxid in a restored directory.
+func TestUnrecordedDirectoryIsComparedByTime(t *testing.T) {
+	s := newApacheSite(t, "")
+	s.must(os.Rename("logs/version-2", "logs/away"))
+	s.must(os.Rename("data/version-2", "data/away"))
+	s.mustStart()
+	s.must(errors.Join(os.Remove("logs/mw/"+apacheRecordFile), os.Rename("logs/away", "logs/version-2")))
+	s.setCreationYear(2037)
+	s.mustStart()
+	s.setCreationYear(1970)
+	s.mustRefuse("lacks")
 }
 
 func TestImportWithoutLogStartsBesideTheLog(t *testing.T) {
@@ -183,7 +204,11 @@ func TestMemberWithApacheDataWaitsAndCanStillImport(t *testing.T) {
 	}
 
 	s.write("data/version-2/currentEpoch", "2")
+	s.write("logs/mw/notes", "the operator's file")
 	s.must(s.run(nil, "import --config zoo.cfg"))
+	if !exists("logs/mw/notes") {
+		t.Error("the import has removed a file that is not the server's")
+	}
 	if info, err := zkserver.ReadDirInfo("logs/mw"); err != nil || info != (zkserver.DirInfo{HasData: true, BaseZxid: 0x2_0000_0000}) {
 		t.Errorf("got %+v, %v", info, err)
 	}

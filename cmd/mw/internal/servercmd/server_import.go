@@ -86,10 +86,16 @@ func importWithConfig(c *cli.Context) error {
 	if err := s.checkStopped(server); err != nil {
 		return err
 	}
-	job := importJob{s.DataDir, cmp.Or(s.DataLogDir, s.DataDir), target, "check dataLogDir in " + s.name + ", or use --no-log if the log is lost"}
+	job := importJob{s.DataDir, cmp.Or(s.DataLogDir, s.DataDir), target, "check dataLogDir in " + s.name}
 	owner := job.owner()
-	if err := job.run(c, owner); err != nil || s.ownData(server) {
+	if err := job.run(c, owner); err != nil {
 		return err
+	}
+	if s.isEnsemble(server) {
+		console.Notef("do not import on the other members; start them with their version-2 in place, and they copy this member's data")
+	}
+	if s.ownData(server) {
+		return nil
 	}
 	if err := s.recordDataLocation(target); err != nil {
 		return err
@@ -112,7 +118,7 @@ func importCopy(c *cli.Context) error {
 	if c.Bool("no-log") && c.IsSet("log-dir") {
 		return cmdline.Usagef(c, "--log-dir and --no-log are mutually exclusive")
 	}
-	job := importJob{from, cmp.Or(c.String("log-dir"), from), target, "pass the server's dataLogDir with --log-dir DIR, or use --no-log if the log is lost"}
+	job := importJob{from, cmp.Or(c.String("log-dir"), from), target, "pass the server's dataLogDir with --log-dir DIR"}
 	return job.run(c, job.owner())
 }
 
@@ -145,7 +151,7 @@ func (j importJob) run(c *cli.Context, owner *syscall.Stat_t) error {
 	case errors.Is(err, apache.ErrDamaged):
 		return cmdline.WithHint(err, "in an ensemble, import another member's data")
 	case errors.Is(err, apache.ErrNoLog):
-		return cmdline.WithHint(err, "%s", j.noLogHint)
+		return cmdline.WithHint(err, "%s, or use --no-log if the log is lost or ZooKeeper has never had a client", j.noLogHint)
 	case err != nil:
 		return err
 	}
