@@ -23,7 +23,8 @@ func Emit(ctx context.Context, value any) error { return library.Emit(ctx, value
 type StreamItem struct {
 	Cursor string          // pass it to [Task.Stream] to receive the later items
 	Value  json.RawMessage // nil in a gap
-	Gap    bool            // items may be missing at this position; only Cursor and Restart are set
+	Gap    bool            // items may be missing at this position; only Cursor, Cause and Restart are set
+	Cause  string          // "memory" in a gap whose items the servers' memory budget has refused or deleted early
 
 	// Restart is set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps.
 	Restart bool
@@ -57,7 +58,7 @@ func (a *Array[A, R]) Stream(ctx context.Context, after string) iter.Seq2[Stream
 
 func yieldStream(ctx context.Context, c *Client, ref ops.Ref, after string, yield func(StreamItem, error) bool) {
 	err := c.conn.QueueOf(ctx, ref).Stream(ctx, ref.ID, after, func(i stream.Item) error {
-		item := StreamItem{Cursor: i.Cursor, Value: i.Value, Gap: i.Gap, Restart: i.Restart, Attempt: i.Attempt, Step: i.Step, Try: i.Try}
+		item := StreamItem{Cursor: i.Cursor, Value: i.Value, Gap: i.Gap, Cause: i.Cause, Restart: i.Restart, Attempt: i.Attempt, Step: i.Step, Try: i.Try}
 		if i.Element != nil {
 			item.Element = *i.Element
 		}

@@ -41,7 +41,7 @@ func (r reader) withWait(ctx context.Context, id task.ID, awaits string, a board
 	if wait.IsDeclared || awaits == journal.NextRun.String() {
 		requireCapability(&a.Spec, journal.DeclaredCapability)
 	}
-	a.JournalBytes = wait.Bytes
+	a.JournalBytes, a.AwaitsMemory = wait.Bytes, awaits == journal.Pause.String()
 	a.Suspended, a.Awaited, a.Compensates = true, wait.Tasks, a.Compensates || wait.IsDeclared
 	return a
 }

@@ -38,6 +38,15 @@ type memoryState struct {
 	excess int64
 }
 
+func (s memoryState) ceiling() int64 { return s.Ceiling() + s.excess }
+
+// A memoryRecord is the part of /backlog that describes the memory budget.
+type memoryRecord struct {
+	memoryState
+	hasTurns bool // see [board.Board.Turns]
+	turns    []string
+}
+
 // publishedMemory returns the state that [withMemory] has put into a record.
 func publishedMemory(r limits.Backlog) memoryState {
 	s := memoryState{MemoryUsage: r.Memory(), ensembleLimit: r.ServerMemory}
@@ -90,8 +99,18 @@ func (l *leader) followServerMemory() {
 	}
 }
 
-// trackMemory passes a changed usage to the scheduler, the clients and the sweepers.
+// trackMemory lets the scheduler react to the usage, and publishes any change.
 func (l *leader) trackMemory() {
+	concernsClients := l.measureMemory()
+	if l.b.ReviewMemory() || concernsClients {
+		r := memoryRecord{memoryState: *l.memory.latest.Load()}
+		r.turns, r.hasTurns = l.b.Turns()
+		async.Replace(l.backlog.memory, r)
+	}
+}
+
+// measureMemory passes a changed usage to the scheduler and the sweepers.
+func (l *leader) measureMemory() (concernsClients bool) {
 	t, old := l.memory, l.memory.latest.Load()
 	u := limits.MemoryUsage{Used: t.report.Used, Budget: limits.MemoryBudget(t.report.Limit, l.m.cfg.MemoryBudget)}
 	before := *cmp.Or(old, &t.inherited)
@@ -109,17 +128,15 @@ func (l *leader) trackMemory() {
 	}
 	now := memoryState{u, t.ensembleLimit, before.excessOf(u)}
 	if old != nil && *old == now {
-		return
+		return false
 	}
 	t.latest.Store(new(now))
-	l.b.MemoryMeasured(u, old == nil)
-	if old == nil || u.IsWithinReach() || old.IsWithinReach() || old.ensembleLimit != now.ensembleLimit {
-		async.Replace(l.backlog.memory, now)
-	}
+	l.b.MemoryMeasured(u, now.ceiling(), old == nil)
 	if u.Pressure() > 0 && (old == nil || u.Pressure() > old.Pressure()) {
 		async.Wake(t.journals)
 		async.Wake(t.streams)
 	}
+	return old == nil || u.IsWithinReach() || old.IsWithinReach() || old.ensembleLimit != now.ensembleLimit
 }
 
 // pauseSweeps waits between two sweeps: for the usual time, or for the short time while memory is scarce.

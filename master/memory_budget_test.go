@@ -151,8 +151,8 @@ func TestStartedTaskContinuesBehindAnOlderTask(t *testing.T) {
 		w.work()
 		time.Sleep(5 * time.Minute)
 		c := q.openClient()
-		q.wantStates(c, []task.ID{newer}, "waiting")
-		q.wantStates(c, []task.ID{older, started}, string(task.StatusDone))
+		q.wantStates(c, []task.ID{older, newer}, "waiting")
+		q.wantStates(c, []task.ID{started}, string(task.StatusDone))
 	}, smallServer)
 }
 

@@ -25,7 +25,7 @@ type backlogPublisher struct {
 	log  zerolog.Logger
 
 	latest chan limits.Backlog       // holds the newest record that has not been written
-	memory chan memoryState          // like latest; bypasses the scans of the scheduler, which would delay a refusal
+	memory chan memoryRecord         // like latest; bypasses the scans of the scheduler, which would delay a refusal
 	logged map[limits.Scope]fullness // the highest level logged since the scope last had room
 }
 
@@ -43,7 +43,7 @@ const publishRetry = 5 * time.Second
 func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *backlogPublisher {
 	return &backlogPublisher{
 		s: s, term: term, log: log,
-		latest: make(chan limits.Backlog, 1), memory: make(chan memoryState, 1), logged: make(map[limits.Scope]fullness),
+		latest: make(chan limits.Backlog, 1), memory: make(chan memoryRecord, 1), logged: make(map[limits.Scope]fullness),
 	}
 }
 
@@ -51,7 +51,7 @@ func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zer
 func (p *backlogPublisher) run() {
 	ctx := p.term.Context()
 	var scanned *limits.Backlog
-	var memory memoryState
+	var memory memoryRecord
 	select {
 	case memory = <-p.memory:
 	case <-ctx.Done():
@@ -80,7 +80,7 @@ func (p *backlogPublisher) run() {
 }
 
 // withMemory returns a record with the current entries of the memory budget.
-func withMemory(r limits.Backlog, m memoryState) limits.Backlog {
+func withMemory(r limits.Backlog, m memoryRecord) limits.Backlog {
 	r.Scopes, r.ServerMemory = slices.DeleteFunc(slices.Clone(r.Scopes), limits.BacklogEntry.IsMemory), m.ensembleLimit
 	if m.IsWithinReach() {
 		for _, e := range m.Entries() {
@@ -90,6 +90,11 @@ func withMemory(r limits.Backlog, m memoryState) limits.Backlog {
 			r.Scopes = append(r.Scopes, e)
 		}
 	}
+	if r.Turns = m.turns; m.hasTurns {
+		e := m.TurnsEntry()
+		e.Limit.Bytes += m.excess
+		r.Scopes = append(r.Scopes, e)
+	}
 	return r
 }
 
@@ -97,7 +102,7 @@ func withMemory(r limits.Backlog, m memoryState) limits.Backlog {
 // master's entries. If the record restricts clients further, write
 // also increments the version of /keys. Every submit checks that version or reads the record,
 // so each client reads the new record before it creates another task.
-func (p *backlogPublisher) write(ctx context.Context, scanned *limits.Backlog, memory memoryState) error {
+func (p *backlogPublisher) write(ctx context.Context, scanned *limits.Backlog, memory memoryRecord) error {
 	data, stat, err := p.s.Get(ctx, limits.BacklogPath)
 	old := limits.ParseBacklog(data)
 	r := withMemory(*cmp.Or(scanned, &old), memory)
@@ -133,6 +138,8 @@ func (p *backlogPublisher) logChanges(r limits.Backlog) {
 		level, text := hasRoom, ""
 		switch {
 		case e.Kind == limits.KindChildren && !e.IsFull():
+		case e.Kind == limits.KindTurns:
+			level, text = full, "memory budget exceeded; durable functions take turns"
 		case e.IsMemory() && e.IsFull():
 			level, text = full, "memory budget reached; submits are rejected"
 		case e.IsMemory() && e.IsHigh():

@@ -20,7 +20,7 @@ var ErrFull = errors.New("submit: too many waiting tasks")
 
 // A FullError reports that a submit would exceed a limit on waiting tasks. It wraps [ErrFull].
 type FullError struct {
-	Scope   string `json:"scope"`           // one of cluster, queue, owner, memory, children, keys and key_records
+	Scope   string `json:"scope"`           // one of cluster, queue, owner, memory, children, turns, keys and key_records
 	Name    string `json:"name,omitempty"`  // the name of the queue or owner
 	Bytes   bool   `json:"bytes,omitempty"` // the amounts are bytes instead of tasks
 	Limit   int64  `json:"limit"`           // the limit that was reached
@@ -72,7 +72,7 @@ func backlogTask(spec *task.Spec, specBytes int) limits.BacklogTask {
 	}
 	return limits.BacklogTask{
 		Queue: spec.QueueName(), Owner: spec.Owner, Bytes: limits.BacklogSize(specBytes, blocks),
-		IsChild: spec.Parent != "", ReservesKey: spec.KeyFor > 0, RecordsKey: taskstore.NeedsKeyRecord(spec),
+		Parent: string(spec.Parent), IsChild: spec.Parent != "", ReservesKey: spec.KeyFor > 0, RecordsKey: taskstore.NeedsKeyRecord(spec),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func (h parentHost) NewJournal() *journal.Run {
 	a := h.attempt
 	isReplay := durable.IsReplay(&a.spec, a.number)
-	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs}
+	of := durable.Attempt{Task: a.task, Spec: &a.spec, Instance: a.instance, Fence: a.fence, Mask: a.mask, Blobs: h.w.blobs, Turns: &h.w.turnWatch}
 	of.IdempotencyKey, of.IsScript = a.idempotencyKey(), h.w.cfg.Handlers[a.spec.Handler] == nil
 	run := journal.NewRun(journalStore{durable.NewWriter(of, !isReplay), &h.w.current}, isReplay)
 	run.Mask, run.Portable = a.mask.Bytes, a.portableCommand

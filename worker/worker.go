@@ -21,6 +21,7 @@ import (
 	"github.com/mwqueue/mw/internal/security/direct"
 	"github.com/mwqueue/mw/internal/security/seal"
 	"github.com/mwqueue/mw/internal/store/attempts"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/sys/async"
@@ -39,7 +40,8 @@ import (
 
 // Worker runs tasks. Create it with [New], then call [Worker.Run] once.
 type Worker struct {
-	loans loanTable
+	loans     loanTable
+	turnWatch durable.TurnWatch
 
 	cfg        Config
 	dir        *directory

@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/data/blobstore"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/policy/journal"
+	"github.com/mwqueue/mw/internal/policy/stream"
 	"github.com/mwqueue/mw/internal/records"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/sso"
@@ -95,6 +96,7 @@ var sentinels = []struct {
 	{"content_changed", http.StatusBadGateway, blob.ErrChanged},
 	{"too_large", http.StatusRequestEntityTooLarge, coordinator.ErrTooLarge},
 	{"full", http.StatusTooManyRequests, submit.ErrFull},
+	{"stream_full", http.StatusTooManyRequests, stream.ErrFull},
 	{"overloaded", http.StatusServiceUnavailable, ErrOverloaded},
 	{"not_ready", http.StatusServiceUnavailable, ErrNotReady},
 	{"internal", http.StatusInternalServerError, ErrInternal},

@@ -122,6 +122,10 @@ func newPending(o submit.Outlook, now time.Time) (p Pending) {
 		if r.Obstacle == submit.BacksOff && awaited.Kind == journal.Receive {
 			v.Remedy = "mw send " + o.Task.ID.Short() + " TOPIC VALUE"
 		}
+		if r.Obstacle == submit.BacksOff && awaited == journal.Pause {
+			v.Text += "; a few functions at a time continue, until they finish or are cancelled"
+			v.Remedy = "mw ps --state suspended"
+		}
 		return v
 	})
 	if o.Before >= 0 {

@@ -121,7 +121,7 @@ func (r *StreamReader) finish(ctx context.Context, result submit.Result) error {
 	reader := &r.reader
 	// The sweeper deletes no head of an unfinished task, so a follower knows if the task has emitted nothing.
 	hadNone := r.isFollowed && reader.Position == 0
-	reader.LastAttempt = result.Attempts
+	reader.LastAttempt, reader.Ended = result.Attempts, result.Ended
 	err := r.d.withSession(ctx, func(s *coordinator.Session) error { return reader.Finish(ctx, s, hadNone) })
 	if err != nil || reader.HasDeliveredGap() || !warning.Has(result.Last, warning.StreamItem) {
 		return err

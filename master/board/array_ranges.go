@@ -137,7 +137,7 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 			b.assignmentGone(w, q.Unit)
 		}
 	default:
-		if id, ok := b.classes.intern(q.Unit.Task, a.Spec); ok {
+		if id, ok := b.classes.intern(q.Unit.Task, a.Spec, false); ok {
 			b.markRead(q.Unit, r, id)
 			keyed := limits.FindPattern(a.Spec.Needs)
 			b.keys.holdAmount(q.Unit, b.keys.get(keyed), max(0, a.Spec.Needs[keyed]))

@@ -7,36 +7,49 @@ import (
 )
 
 // A memoryBudget keeps tasks from starting while accepted work has outgrown the servers' memory budget. Tasks that
-// have started continue, so that they finish and release their memory.
+// have started continue, so that they finish and release their memory. Durable functions take turns; see memoryTurns.
 //
-// Waiting does not always release memory: the waiting tasks themselves may occupy it, or started tasks may wait for
-// them. Tasks can therefore always use an eighth of the budget above the lowest usage, and that base rises after
+// Waiting does not always release memory: the waiting tasks themselves may occupy it. Unless functions are paused,
+// tasks can therefore always use an eighth of the budget above the lowest usage, and that base rises after
 // memoryPatience. It does not rise above the ceiling unless the waiting tasks are the cause.
 type memoryBudget struct {
-	usage limits.MemoryUsage
-	base  int64
+	usage   limits.MemoryUsage
+	ceiling int64
+	base    int64
+	turns   memoryTurns
 
 	holds      bool
+	hasMarks   bool      // some class may have awaitsMemory set
 	reviewedAt time.Time // when the base may rise; valid while holds is true
+	nextScan   time.Time
 
-	// stranded holds a started unit for each class in which a hold keeps such a unit waiting. The class is exempt until
-	// that unit runs, because a unit cannot overtake the others of its class.
-	stranded map[*class]Unit
+	// needed holds the units that started work needs during a hold: the tasks that functions wait for, their
+	// dependencies, and the oldest array that has begun. Only one array continues, because its results grow until it finishes.
+	needed map[Unit]bool
 }
+
+const (
+	memoryScanInterval = time.Second
+	maxOvertaking      = 1000 // per scan
+)
 
 // memoryPatience is longer than finished tasks and their journals need to leave the servers.
 const memoryPatience = 30 * time.Second
 
-// MemoryMeasured reports the usage of the memory budget. The first call of a term must have isFirst set.
-func (b *Board) MemoryMeasured(u limits.MemoryUsage, isFirst bool) {
+// MemoryMeasured reports the usage of the memory budget, and the usage at which child tasks are refused. The first call
+// of a term must have isFirst set.
+func (b *Board) MemoryMeasured(u limits.MemoryUsage, ceiling int64, isFirst bool) {
 	m := &b.memory
+	if isFirst { // The server's report arrives later.
+		m.turns.isOn, m.turns.turns, m.nextScan = false, nil, b.clock.now.Add(memoryScanInterval)
+	}
 	if isFirst || u.Budget != m.usage.Budget || u.Used < m.base {
 		m.base = u.Used
 	}
 	if !isFirst && (u.Pressure() > m.usage.Pressure() || u.Budget < m.usage.Budget) {
 		b.retention.nextTrim = b.clock.now
 	}
-	m.usage = u
+	m.usage, m.ceiling = u, ceiling
 	b.retention.maxCount = int(u.Shrink(int64(b.retention.usualCount), 0))
 	b.retention.results.maxBytes = u.ResultBytes()
 	b.retention.reserved.memory = u
@@ -53,31 +66,48 @@ func (b *Board) EstimateMemory() (bytes int64, isComplete bool) {
 	return limits.TaskMemory(attempts.Plus(limits.BacklogUsage{Tasks: int64(t.n), Bytes: t.bytes})) + rt.reserved.used.keyRecords.Bytes, b.isLoaded()
 }
 
-// holdForMemory marks the classes whose next unit must not start in this round.
-func (b *Board) holdForMemory() {
+// ReviewMemory decides which tasks wait for memory. It must precede each round. It reports whether the result of
+// [Board.Turns] has changed.
+func (b *Board) ReviewMemory() (changed bool) {
+	m := &b.memory
+	isDue := !b.clock.now.Before(m.nextScan)
+	b.passTurns(isDue)
+	b.reviewHold()
+	if m.holds || m.turns.isOn || len(m.turns.paused) > 0 {
+		if isDue {
+			m.nextScan = b.clock.now.Add(memoryScanInterval)
+			b.freeStranded()
+		}
+		b.clock.wakeAt(m.nextScan)
+	}
+	changed, m.turns.changed = m.turns.changed, false
+	return changed
+}
+
+// reviewHold decides whether tasks wait for their first attempt.
+func (b *Board) reviewHold() {
 	m := &b.memory
 	held, budget := m.holds, m.usage.Budget
-	m.holds = budget > 0 && m.usage.Used > max(m.usage.StartLimit(), m.base+budget/8)
-	if !held && !m.holds {
-		return
-	}
-	if !held {
-		m.stranded = nil
-	}
-	if held && m.holds && !b.clock.now.Before(m.reviewedAt) {
+	anyPaused := m.turns.isOn && len(m.turns.paused) > 0
+	m.holds = anyPaused || budget > 0 && m.usage.Used > max(m.usage.StartLimit(), m.base+budget/8)
+	if held && m.holds && !anyPaused && !b.clock.now.Before(m.reviewedAt) {
 		held = false
 		if m.usage.Used < m.usage.Ceiling() || b.unstartedMemory() >= m.usage.Used-m.usage.Used/4 {
 			m.base, m.holds = m.usage.Used, false
-		} else {
-			m.stranded = b.strandedUnits()
 		}
 	}
-	if !held {
+	if !held || anyPaused {
 		m.reviewedAt = b.clock.now.Add(memoryPatience)
 	}
-	if m.holds {
-		b.clock.wakeAt(m.reviewedAt)
+}
+
+// holdForMemory marks the classes whose next unit must not start in this round.
+func (b *Board) holdForMemory() {
+	m := &b.memory
+	if !m.holds && !m.hasMarks {
+		return
 	}
+	m.hasMarks = m.holds
 	for _, c := range b.classes.all[plain:] {
 		c.awaitsMemory = m.holds && c.ready > 0 && b.ready.trim(&c.waiting) && !b.continuesWork(c.waiting.first(), c)
 	}
@@ -85,30 +115,42 @@ func (b *Board) holdForMemory() {
 
 // continuesWork reports whether a unit belongs to work that has started, or must start before such work can continue.
 func (b *Board) continuesWork(u Unit, of *class) bool {
-	if started, ok := b.memory.stranded[of]; ok {
-		if r := b.units.get(started); r != nil && r.state == waiting {
-			return true
-		}
-	}
-	return of.depth > 0 || of.isHook || b.units.get(u).attempts > 0 || b.deps.successors[u] != nil || len(b.waits.waiters[u.Task]) > 0
+	return of.overtakes || of.depth > 0 || of.isHook || b.units.get(u).attempts > 0 || b.deps.successors[u] != nil || b.memory.needed[u]
 }
 
-// strandedUnits returns each class's newest unit that has started and is ready to continue. It includes only the
-// oldest array, because an array's results grow until it finishes. It scans all tasks.
-func (b *Board) strandedUnits() map[*class]Unit {
-	stranded, hasArray := make(map[*class]Unit), false
+// overtakes reports whether a unit that is being read belongs into a class of its own. A unit cannot overtake the
+// others of its class, and those may be held.
+func (b *Board) overtakes(u Unit, a *Answer) bool {
+	m := &b.memory
+	return m.holds && (a.Attempts > 0 || b.deps.successors[u] != nil || m.needed[u])
+}
+
+// freeStranded reads the units again that continue work, but wait behind a held unit. It scans all tasks.
+func (b *Board) freeStranded() {
+	m := &b.memory
+	if m.needed = nil; !m.holds {
+		return
+	}
+	m.needed = make(map[Unit]bool)
+	for awaited := range b.waits.waiters {
+		b.addAwaited(m.needed, Unit{Task: awaited})
+	}
+	var stranded []Unit
+	hasArray := false
 	for u, r := range b.units.all() {
-		c := b.classes.of(r)
-		if r.state != waiting || r.class == unread || !b.ready.keyAdmits(u, c) {
+		if r.state != waiting || r.class == unread {
 			continue
 		}
 		if a := b.arrays.byTask[u.Task]; a != nil && a.hasBegun && !hasArray {
-			stranded[c], hasArray = u, true
-		} else if r.attempts > 0 {
-			stranded[c] = u
+			m.needed[u], hasArray = true, true
+		}
+		if c := b.classes.of(r); c.awaitsMemory && len(stranded) < maxOvertaking && b.continuesWork(u, c) {
+			stranded = append(stranded, u)
 		}
 	}
-	return stranded
+	for _, u := range stranded {
+		b.reread(u, b.units.get(u), "")
+	}
 }
 
 // checkMemory keeps a new unit from following a unit of its class that continues work.

@@ -96,6 +96,8 @@ type Answer struct {
 	Paused     bool        // that znode records the pause of a workflow
 	Begun      bool        // the task is an array, and some elements have run or were cancelled
 
+	AwaitsMemory bool // the task is suspended until the memory budget lets it continue
+
 	// Holder distinguishes Spec.Owner from other owners who have had that name. It is set only for order keys and
 	// singletons. If it is empty, Spec.Owner is used.
 	Holder string

@@ -87,7 +87,7 @@ func New(l Limits, now time.Time) *Board {
 	b.workers.noPrefetch = l.MaxLost == 1
 	b.reads = readQueue{clock: c, units: units, classes: &b.classes, ready: &b.ready, workers: workers, backlog: new(backlog)}
 	b.hasMail, b.suspended = make(map[Unit]bool), make(map[Unit]bool)
-	b.waits = newFunctionWaits()
+	b.waits, b.memory.turns = newFunctionWaits(), newMemoryTurns()
 	b.timers = timers{clock: c, units: units}
 	b.deps = dependencies{clock: c, units: units, successors: make(map[Unit]*successor), predecessors: make(map[Unit]*predecessor)}
 	b.directives = directives{units: units, awaiting: make(map[Unit][]controlRequest), holds: make(map[Unit]hold)}

@@ -25,6 +25,7 @@ type classKey struct {
 	isHook     bool // see [Board.Hooks]
 	isOrdered  bool // the units have order keys
 	isSealed   bool // the units have a verified owner
+	overtakes  bool // see [Board.overtakes]
 	queueName  string
 	ownerName  string
 	needs      string // see [task.Demand.Key]
@@ -150,13 +151,13 @@ func (t *classTable) of(r *record) *class { return t.all[r.class] }
 //
 // An array at its limit per worker blocks the later arrays of its class. Such arrays are therefore spread
 // over 255 variants of the class, by the task's number.
-func (t *classTable) intern(of task.Seq, s task.Spec, declinedBy ...string) (id classID, ok bool) {
+func (t *classTable) intern(of task.Seq, s task.Spec, overtakes bool, declinedBy ...string) (id classID, ok bool) {
 	keyed := limits.FindPattern(s.Needs)
 	if keyed != "" {
 		s.Needs = t.classNeeds(&s, keyed)
 	}
 	k := classKeyOf(s)
-	k.excluded = exclusionKey(declinedBy)
+	k.excluded, k.overtakes = exclusionKey(declinedBy), overtakes
 	if s.Array != nil && s.Array.PerWorker > 0 {
 		k.variant = 1 + uint8(of%math.MaxUint8)
 	}

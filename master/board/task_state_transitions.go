@@ -156,7 +156,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 			active.ChargeAs(&a.Spec)
 		}
 	}
-	id, ok := b.classes.intern(u.Task, b.deps.specFor(u, a.Spec), declinedBy...)
+	id, ok := b.classes.intern(u.Task, b.deps.specFor(u, a.Spec), b.overtakes(u, a), declinedBy...)
 	if !ok {
 		return false
 	}
@@ -201,6 +201,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.suspended[u] = true
 	}
 	b.waitRead(u, a)
+	b.memory.turns.read(u, a)
 	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid, paused: a.Paused, gate: a.Spec.Held && a.Spec.StepOf != ""})
 	b.addDependencies(u, &a.Spec)
 	b.keys.taskRead(u, r, a.Spec.Needs)
@@ -374,6 +375,7 @@ func (b *Board) release(u Unit) {
 	delete(b.hasMail, u)
 	delete(b.suspended, u)
 	b.waits.forget(u)
+	b.memory.turns.forget(u)
 	b.wakeWaiters(u)
 	delete(b.workers.parents, u.Task)
 	delete(b.directives.holds, u)

@@ -81,3 +81,21 @@ def durable_refusal(call: str) -> str:
 @mw.task(durable=True)
 def three_steps(n: int) -> int:
     return sum(mw.step(name, abs, n) for name in "abc")
+
+
+@mw.task(durable=True)
+def pausing() -> list[int]:
+    attempts = [mw.step(name, lambda: mw.current_job().attempt) for name in "abc"]
+    return [*attempts, mw.current_job().attempt]
+
+
+@mw.task(durable=True)
+async def pausing_concurrently() -> list[int]:
+    async def attempt() -> int:
+        return mw.current_job().attempt
+
+    async def branch(name: str) -> int:
+        await mw.astep(name, attempt)
+        return await mw.astep(name + "2", attempt)
+
+    return list(await asyncio.gather(branch("a"), branch("b")))

@@ -369,3 +369,18 @@ def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, mo
     with start(slots=4):
         run_functions(queue, 8)
     assert [routes.count(route) for route in ("journal-calls", "journal", "entries")] == [0, 8, 8 * 3]
+
+
+@pytest.mark.parametrize(("task", "attempts"), [(tasks.pausing, [1, 2, 3, 3]), (tasks.pausing_concurrently, [2, 2])])
+def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, attempts):
+    forward = Handler.forward
+
+    def ask_to_pause(self, body):
+        status, media_type, data, *headers = forward(self, body)
+        if self.path.endswith(("/entries", "/journal-calls")):
+            data = data.replace(b'"done":true', b'"done":true,"pause":true')
+        return status, media_type, data, *headers
+
+    monkeypatch.setattr(Handler, "forward", ask_to_pause)
+    with start():
+        assert task.options(queue=queue).submit().result(PATIENCE) == attempts

@@ -204,6 +204,13 @@ def test_refused_items_become_a_gap(proxy, tmp_path, response):
     assert not warnings(handle)
 
 
+def test_items_that_the_memory_budget_refuses_are_not_sent_again(proxy):
+    bodies, full = [], (429, PROBLEM, problem(429, "stream_full"), MARK)
+    proxy.intercept = lambda route, body: bodies.append(body) or full if route == ROUTE else None
+    submit(tasks.emit_all, [1]).result(PATIENCE)
+    assert len(bodies) == 1
+
+
 def test_the_master_adds_the_gap_that_was_refused(proxy):
     proxy.intercept = lambda route, body: (403, *PAGE) if route == ROUTE else None
     assert values(submit(tasks.emit_all, [1])) == ["GAP"]

@@ -6,7 +6,7 @@ import { CancelledError, Client, defineTask, type DurableJob, type Job, type Str
 import { chat } from "./programs/streaming.js";
 import { cluster, expireLease, latch, mw, serve } from "./support/dev_cluster.js";
 import { Daemon, eventually, instanceIn, quiet, startCluster } from "./support/processes.js";
-import { type Fault, startProxy } from "./support/proxy.js";
+import { type Fault, mark, startProxy } from "./support/proxy.js";
 
 type VoidTask = ReturnType<typeof plain>;
 
@@ -301,6 +301,25 @@ test("refused items become a gap", async (t) => {
   const handle = await startProxied(t, (body) => (body.includes("large") ? "too large" : undefined), task);
   assert.deepEqual(await valuesOf(handle), ["GAP", "small"]);
   assert.deepEqual(await warningsOf(handle), []);
+});
+
+test("items that the memory budget refuses are not sent again", async (t) => {
+  const bodies: string[] = [];
+  const full = { status: 429, type: "application/problem+json", body: '{"code":"stream_full","detail":"full"}', headers: mark };
+  const handle = await startProxied(t, (body) => (bodies.push(body), full), plain((job) => job.emit(1)));
+  await handle.result();
+  assert.equal(bodies.length, 1);
+});
+
+test("a function pauses for memory before its next new call", async (t) => {
+  const askToPause = (body: string) => (body.includes('"entries"') ? body : body.replace('"kind":"step"', '"pause": true'));
+  const proxy = await startProxy(cluster.env.MW_URL, () => undefined, askToPause);
+  const task = durable(async (job) => {
+    for (const name of ["a", "b", "c"]) await job.step(name, () => job.emit(name));
+  });
+  const handle = await start(t, task, proxy.url);
+  t.after(proxy.close);
+  assert.deepEqual(await transcriptOf(handle), ["1 a/1 a", "2 b/1 b", "3 c/1 c"]);
 });
 
 test("items that a firewall refuses become a gap, and block no later items", async (t) => {

@@ -83,7 +83,7 @@ func (w *Worker) findRunningJob(ctx context.Context, id string) (*job, error) {
 func (w *Worker) attemptOf(j *job) durable.Attempt {
 	return durable.Attempt{
 		Task: j.task, Spec: &j.spec, Instance: w.instance, Fence: j.fence, Mask: j.newMask(), Blobs: w.blobs,
-		IdempotencyKey: w.idempotencyKey(j),
+		IdempotencyKey: w.idempotencyKey(j), Turns: &w.turns,
 	}
 }
 

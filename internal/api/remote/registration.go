@@ -27,6 +27,7 @@ import (
 	"github.com/mwqueue/mw/internal/records/workerhealth"
 	"github.com/mwqueue/mw/internal/security/auth"
 	"github.com/mwqueue/mw/internal/security/seal"
+	"github.com/mwqueue/mw/internal/store/durable"
 	"github.com/mwqueue/mw/internal/store/inventory"
 	"github.com/mwqueue/mw/internal/store/lookup"
 	"github.com/mwqueue/mw/internal/store/taskmetrics"
@@ -62,6 +63,7 @@ type Service struct {
 
 	registrations registrationCache
 	writers       writerCache
+	turns         durable.TurnWatch
 
 	registering chan struct{} // capacity 1; a lock that keeps concurrent registrations within the limits
 }

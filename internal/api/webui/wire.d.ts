@@ -452,7 +452,7 @@ export interface Pinned {
 
 export interface Problem {
   "causes"?: Array<string>;
-  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "uncompared_uploads" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
+  "code": "already_retried" | "bad_range" | "cleaned_work" | "collection_suspended" | "content_changed" | "definition_changed" | "elements_gone" | "files_conflict" | "files_incomplete" | "finished" | "forbidden" | "full" | "gate" | "gone" | "has_dependents" | "hash_mismatch" | "host_not_allowed" | "internal" | "invalid" | "is_workflow" | "journal_refused" | "key_used" | "lease_expired" | "method_not_allowed" | "no_attempt" | "no_blob" | "no_delivery" | "no_elements" | "no_file" | "no_files" | "no_limit" | "no_progress" | "no_queue" | "no_records" | "no_route" | "no_schedule" | "no_secret" | "no_store" | "no_task" | "no_token" | "no_value" | "no_worker" | "not_a_workflow" | "not_an_array" | "not_finished" | "not_ready" | "not_replaceable" | "not_retryable" | "not_running" | "not_started" | "not_suspended" | "over_budget" | "overloaded" | "partial_output" | "precondition_failed" | "provider_unavailable" | "rejected" | "running" | "sign_in_expired" | "sign_in_refused" | "signal_refused" | "stale_attempt" | "started" | "still_running" | "store_denied" | "store_full" | "store_refused" | "store_unavailable" | "stream_full" | "succeeded" | "token_exists" | "too_large" | "too_many" | "unauthenticated" | "unavailable" | "uncompared_uploads" | "unconfirmed" | "unknown_outcome" | "unresolved" | "unsuccessful" | "unsupported" | "worker_unreachable" | "would_skip";
   "created"?: Array<OpsRef>;
   "detail": string;
   "full"?: SubmitFullError;
@@ -612,6 +612,7 @@ export interface Steps {
 
 export interface StreamItem {
   "attempt"?: number;
+  "cause"?: string;
   "cursor": string;
   "element"?: number;
   "gap"?: boolean;
@@ -1323,6 +1324,7 @@ export interface JournalReply {
   "masked"?: boolean;
   "n": number;
   "name": string;
+  "pause"?: boolean;
   "ready"?: boolean;
   "rerun"?: boolean;
   "retry_after"?: number;
@@ -2102,7 +2104,7 @@ export interface SubmitFullError {
   "bytes"?: boolean;
   "limit": number;
   "name"?: string;
-  "scope": "cluster" | "queue" | "owner" | "memory" | "children" | "keys" | "key_records";
+  "scope": "cluster" | "queue" | "owner" | "memory" | "children" | "turns" | "keys" | "key_records";
   "waiting": number;
   "wanted": number;
 }

@@ -98,6 +98,9 @@ var (
 	Input   = Key{Continue, "input", 1}
 )
 
+// Pause is what a function awaits after [Reply].Pause. It has no entry.
+var Pause = Key{Step, "mw: memory budget", 1}
+
 // A Key identifies one call of a durable function in all of its attempts.
 type Key struct {
 	Kind string `json:"kind"` // One of step, sleep, receive, child, send, result, select, continue and state.
@@ -134,6 +137,9 @@ func (k Key) Label() string {
 // WaitText describes the value of [task.Attempt].Awaits for people.
 func WaitText(awaits string) string {
 	k, _ := ParseKey(awaits)
+	if k == Pause {
+		return "waiting for room in the servers' memory budget"
+	}
 	switch k.Kind {
 	case Receive:
 		return fmt.Sprintf("waiting for a message on %q", k.Name)
@@ -401,6 +407,10 @@ type Reply struct {
 	Ready      bool    `json:"ready,omitempty"`       // The task of a result has finished. The job must read its outcome, and store it.
 
 	Finished []task.ID `json:"finished,omitempty"` // The tasks among a result's cases that have finished. The job can store their outcomes too.
+
+	// The servers lack memory. Unless a later reply lacks this field or the task is cancelled, the job must stop before its
+	// next new call, other than a continue. It reports the awaits "step:mw: memory budget#1" with a delay of 10 years.
+	Pause bool `json:"pause,omitempty"`
 }
 
 // Suspension returns the reply for an entry that is not done.

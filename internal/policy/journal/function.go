@@ -43,6 +43,7 @@ type Function struct {
 	failures int       // stored in this attempt
 	final    int       // how many of those failures a later write has made final
 	returned bool
+	pauses   bool // see [Reply].Pause
 }
 
 // Declare loads the journal of a declared function. The context must end when the attempt is stopped.
@@ -132,6 +133,9 @@ func (f *Function) startEffect(ctx context.Context, key Key) (Entry, error) {
 	if err == nil && reply.Awaits != "" {
 		err = f.backOff(ctx, reply)
 	}
+	if err == nil && key.IsAnnounced() && !reply.IsFinal() { // The servers could refuse the child or the message.
+		err = f.pauseIfAsked()
+	}
 	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry
 		f.takeTurn(e.Key)
@@ -214,7 +218,10 @@ func (f *Function) startAt(key Key) (Entry, error) {
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
-		return Entry{Key: key}, f.endReplay()
+		if err := f.endReplay(); err != nil {
+			return Entry{Key: key}, err
+		}
+		return Entry{Key: key}, f.pauseIfAsked()
 	case !e.IsFinal():
 		return *e, f.endReplay()
 	case e.Blob != "":
@@ -225,6 +232,17 @@ func (f *Function) startAt(key Key) (Entry, error) {
 	f.takeTurn(key)
 	f.deliver(e)
 	return *e, nil
+}
+
+// pauseIfAsked suspends the task if the servers lack memory. A compensation continues, because its time is limited.
+func (f *Function) pauseIfAsked() error {
+	f.mu.Lock()
+	pauses := f.pauses
+	f.mu.Unlock()
+	if !pauses || f.Cancelling {
+		return nil
+	}
+	return f.run.halt(Suspend(Pause.String(), Indefinite))
 }
 
 // check returns an error if the attempt must not start or record anything but results.
@@ -415,10 +433,10 @@ func (f *Function) apply(ctx context.Context, r Request) (Reply, error) {
 		f.run.state.Progressed = true
 		f.run.mu.Unlock()
 	}
-	if r.Failed {
-		f.mu.Lock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.pauses = reply.Pause; r.Failed {
 		f.failures++
-		f.mu.Unlock()
 	}
 	return reply, nil
 }

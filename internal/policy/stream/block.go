@@ -12,6 +12,7 @@ import (
 //	#{"attempt":1,"step":"answer","try":1}    the origin of the following values, until the end of the block
 //	"Hello"                                   a value
 //	!                                         a gap
+//	!memory                                   a gap in place of values that the memory budget has refused
 //	!restart                                  a gap that withdraws the earlier items outside steps
 type Block struct {
 	Offset int64 // of the first line in the stream
@@ -21,6 +22,7 @@ type Block struct {
 const (
 	originMark  = '#'
 	gapLine     = "!\n"
+	memoryLine  = "!memory\n"
 	restartLine = "!restart\n"
 )
 
@@ -44,6 +46,9 @@ func (b Block) Items(after int64) iter.Seq[Item] {
 			}
 			item := GapAt(end)
 			item.Restart = string(line) == restartLine
+			if string(line) == memoryLine {
+				item.Cause = CauseMemory
+			}
 			if value := bytes.TrimSpace(line); json.Valid(value) {
 				item = Item{Cursor: strconv.FormatInt(end, 10), Origin: origin, Value: bytes.Clone(value)}
 			}
@@ -54,10 +59,11 @@ func (b Block) Items(after int64) iter.Seq[Item] {
 	}
 }
 
-// addGap appends a gap, unless the block ends with a gap.
-func (b *Block) addGap() {
-	if string(b.Lines) != gapLine && !bytes.HasSuffix(b.Lines, []byte("\n"+gapLine)) {
-		b.Lines = append(b.Lines, gapLine...)
+// addGap appends a gapLine or a memoryLine, unless the block ends with that line or with a memoryLine.
+func (b *Block) addGap(line string) {
+	last := b.Lines[bytes.LastIndexByte(b.Lines[:max(0, len(b.Lines)-1)], '\n')+1:]
+	if string(last) != line && string(last) != memoryLine {
+		b.Lines = append(b.Lines, line...)
 	}
 }
 

@@ -36,15 +36,8 @@ type Part struct {
 	Element *int
 	Items   []Emission
 	Mask    func([]byte) []byte // removes the task's secrets; may be nil
-}
 
-// WithoutValues returns a copy of the part whose values are stored as gaps.
-func (p Part) WithoutValues() Part {
-	p.Items = slices.Clone(p.Items)
-	for i := range p.Items {
-		p.Items[i].Value = nil
-	}
-	return p
+	IsRefused bool // the servers lack memory, so a gap replaces the values
 }
 
 const (
@@ -55,6 +48,9 @@ const (
 
 	maxArraySenders = 64
 )
+
+// MaxBlock exceeds the size of a block: nearly splitSize, an origin and one more value.
+const MaxBlock = splitSize + 2<<10 + MaxValue
 
 // ParseHead decodes a stored head. The head shares the memory of data, but never modifies it.
 func ParseHead(data []byte) (h Head) {
@@ -147,9 +143,13 @@ func (h *Head) appendPart(part Part) (sealed []Block) {
 			h.Lines = append(h.Lines, restartLine...)
 			continue
 		}
+		if part.IsRefused && !e.Gap {
+			h.addGap(memoryLine)
+			continue
+		}
 		line := part.valueLine(e)
 		if line == nil {
-			h.addGap()
+			h.addGap(gapLine)
 			continue
 		}
 		if last == nil || last.Step != e.Step || last.Try != e.Try {

@@ -4,6 +4,7 @@ package stream
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -18,6 +19,9 @@ const (
 	Retention = 10 * time.Minute // how long a stream stays after the end of its task
 )
 
+// ErrFull reports that gaps were stored in place of the values of a request. The request must not be repeated.
+var ErrFull = errors.New("the servers' memory budget is full, so emitted items are dropped")
+
 // An Item is one value of a task's stream, or a gap.
 type Item struct {
 	Cursor string `json:"cursor" doc:"An opaque position. A reader that passes it as after receives the later items."`
@@ -26,7 +30,13 @@ type Item struct {
 	Gap   bool            `json:"gap,omitempty"`   // Items may be missing at this position.
 
 	Restart bool `json:"restart,omitempty"` // Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps.
+
+	// Cause is "memory" in a gap whose items were refused or deleted early because of the servers' memory budget.
+	Cause string `json:"cause,omitempty"`
 }
+
+// CauseMemory is the only [Item].Cause.
+const CauseMemory = "memory"
 
 // An Origin identifies the code that has emitted an item. It is zero for a gap.
 type Origin struct {

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -161,7 +162,7 @@ func (s *Sender[Job]) run() {
 			if err != nil {
 				q.refused(err)
 			}
-			q.settle(batches[i], err == nil)
+			q.settle(batches[i], err == nil || errors.Is(err, ErrFull))
 		}
 	}
 }

@@ -27,7 +27,7 @@ const (
 // A Scope is a set of tasks that share a limit.
 type Scope struct {
 	// Kind is "cluster", or else "queue" or "owner" with a Name. The kind "memory" is the servers' memory budget, and
-	// "children" replaces it for specs with "parent". The kind "keys" applies to specs with "key_for", and "key_records"
+	// "children" replaces it for specs with "parent". The kind "turns" replaces it if that parent has a turn. The kind "keys" applies to specs with "key_for", and "key_records"
 	// to specs with another key that a user has chosen, unless it is unique. With a Name, these two apply to that
 	// owner. Clients ignore other kinds.
 	Kind string `json:"scope"`
@@ -45,6 +45,7 @@ const (
 	// These scopes count everything that the servers hold; see [MemoryUsage].
 	KindMemory   = "memory"
 	KindChildren = "children" // has a higher limit, for the tasks that running tasks submit
+	KindTurns    = "turns"    // has the highest limit, for the children of [Backlog].Turns; exists only while functions take turns
 
 	// These scopes are the shares of that budget that the master must not evict. With a name, they are one owner's part.
 	KindKeys       = "keys"        // tasks whose idempotency keys have a requested lifetime
@@ -52,7 +53,9 @@ const (
 )
 
 // IsMemory reports whether the scope counts everything that the servers hold.
-func (s Scope) IsMemory() bool { return s.Kind == KindMemory || s.Kind == KindChildren }
+func (s Scope) IsMemory() bool {
+	return s.Kind == KindMemory || s.Kind == KindChildren || s.Kind == KindTurns
+}
 
 // IsReservation reports whether the scope counts idempotency keys instead of waiting tasks.
 func (s Scope) IsReservation() bool { return s.Kind == KindKeys || s.Kind == KindKeyRecords }
@@ -61,7 +64,7 @@ func (s Scope) IsReservation() bool { return s.Kind == KindKeys || s.Kind == Kin
 func (s Scope) Remedy() string {
 	const raise = ", wait until keys expire, or give the servers more memory"
 	switch s.Kind {
-	case KindMemory, KindChildren:
+	case KindMemory, KindChildren, KindTurns:
 		return MemoryRemedy
 	case KindKeys:
 		return "use a shorter --key-for" + raise
@@ -81,7 +84,7 @@ func (s Scope) String() string {
 		return "the cluster"
 	case KindMemory:
 		return "the servers' memory budget"
-	case KindChildren:
+	case KindChildren, KindTurns:
 		return "the servers' memory for running work"
 	case KindKeys:
 		return "the budget for reserved idempotency keys"
@@ -99,6 +102,9 @@ type BacklogTask struct {
 
 	IsChild, ReservesKey bool // the task needs room in [KindChildren] instead of [KindMemory], or in [KindKeys]
 	RecordsKey           bool // the task needs room in [KindKeyRecords]
+
+	Parent  string
+	hasTurn bool // the parent has a turn, so the task needs room in [KindTurns] instead of [KindChildren]
 }
 
 // KeyRecordUsage is the usage of [KindKeyRecords] by owner. The entry "" is the total.
@@ -191,6 +197,9 @@ type Backlog struct {
 
 	// ServerMemory is the smallest memory limit of an ensemble's members, when all of them were last known.
 	ServerMemory int64 `json:"server_memory,omitempty"`
+
+	// Turns lists the durable functions that continue while the scope "turns" exists. All others suspend before their next new call.
+	Turns []string `json:"turns,omitempty"`
 }
 
 // ParseBacklog parses a record. Invalid data gives a record without limits.
@@ -235,7 +244,8 @@ func (r Backlog) KeyRecordUsage() KeyRecordUsage {
 
 // Equal reports whether two records have the same effect.
 func (r Backlog) Equal(other Backlog) bool {
-	return r.ServerMemory == other.ServerMemory && slices.Equal(r.Scopes, other.Scopes) && (r.Next == other.Next || len(r.Scopes) == 0)
+	return r.ServerMemory == other.ServerMemory && slices.Equal(r.Turns, other.Turns) &&
+		slices.Equal(r.Scopes, other.Scopes) && (r.Next == other.Next || len(r.Scopes) == 0)
 }
 
 // Restricts reports whether r has a new limit or a newly full scope, compared with an older record.

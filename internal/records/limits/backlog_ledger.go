@@ -2,6 +2,7 @@ package limits
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 )
 
@@ -76,6 +77,12 @@ type Reservation struct {
 func (l *Ledger) Reserve(tasks []BacklogTask, partial bool) (Reservation, *Refusal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.record.Turns) > 0 {
+		tasks = slices.Clone(tasks)
+		for i := range tasks {
+			tasks[i].hasTurn = l.record.HasTurn(tasks[i].Parent)
+		}
+	}
 	if !partial {
 		if refusal := l.checkLocked(usageByScope(tasks)); refusal != nil {
 			return Reservation{}, refusal
@@ -108,7 +115,9 @@ func addUsage(usage map[Scope]BacklogUsage, t BacklogTask) {
 		add(scope, t.Bytes)
 	}
 	memory := Scope{Kind: KindMemory}
-	if t.IsChild {
+	if t.hasTurn {
+		memory.Kind = KindTurns
+	} else if t.IsChild {
 		memory.Kind = KindChildren
 	}
 	add(memory, TaskMemory(BacklogUsage{1, t.Bytes}))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 )
 
 // This file defines the memory budget, which bounds everything that the servers hold. As the usage rises, the cluster
@@ -12,12 +13,13 @@ import (
 //	50% to 70%  finished tasks, the history, idle journals and streams shrink to small shares
 //	75%         the status, the doctor and an alert warn
 //	100%        submits and messages are refused; the values of journals go to the blob store
-//	112%        new stream items are dropped
-//	125%        tasks that have not started wait
-//	150%        the children and the messages of running tasks are refused
+//	112%        new stream items are refused
+//	125%        tasks that have not started wait, and durable functions take turns
+//	150%        the children and the messages of running tasks are refused, except for functions with a turn
+//	200%        those are refused too
 //
-// Only the last measure can fail accepted work. The budget is a quarter of a server's memory, because a follower that
-// installs a snapshot holds two trees, and needs room for garbage, the Raft log and connections.
+// Only the last two measures can fail accepted work. The budget is a quarter of a server's memory, because a follower
+// that installs a snapshot holds two trees, and needs room for garbage, the Raft log and connections.
 
 // DefaultMemoryBudget applies if the servers do not report their memory.
 const DefaultMemoryBudget = 2 << 30
@@ -67,6 +69,11 @@ func (m MemoryUsage) Entries() []BacklogEntry {
 	return []BacklogEntry{{Scope{Kind: KindChildren}, BacklogUsage{Bytes: m.Ceiling()}, BacklogUsage{Bytes: m.Used}}, m.Entry()}
 }
 
+// TurnsEntry returns the limit for the children and messages of the functions that have a turn.
+func (m MemoryUsage) TurnsEntry() BacklogEntry {
+	return BacklogEntry{Scope{Kind: KindTurns}, BacklogUsage{Bytes: 2 * m.Budget}, BacklogUsage{Bytes: m.Used}}
+}
+
 // IsWithinReach reports whether clients need the [MemoryUsage.Entries].
 func (m MemoryUsage) IsWithinReach() bool { return m.Budget > 0 && m.Entry().IsWithinReach() }
 
@@ -76,6 +83,8 @@ func (m MemoryUsage) IsFull() bool { return m.Entry().IsFull() }
 // Problem describes a usage that needs attention, or returns "".
 func (m MemoryUsage) Problem() string {
 	switch {
+	case m.DropsStreams():
+		return "the servers' memory budget is full, so submits and stream items are refused: " + m.String()
 	case m.IsFull():
 		return "the servers' memory budget is full, so submits are refused: " + m.String()
 	case m.Entry().IsHigh():
@@ -143,3 +152,6 @@ func (r Backlog) Memory() MemoryUsage {
 	e, _ := r.Find(Scope{Kind: KindMemory})
 	return MemoryUsage{Used: e.Used.Bytes, Budget: e.Limit.Bytes}
 }
+
+// HasTurn reports whether a function continues while the others pause.
+func (r Backlog) HasTurn(id string) bool { return slices.Contains(r.Turns, id) }

@@ -49,7 +49,11 @@ func admitMessage(ctx context.Context, s *coordinator.Session, record limits.Bac
 		}
 	}
 	ceiling, _ := record.Find(limits.Scope{Kind: limits.KindChildren})
-	if full == nil || !ceiling.IsFull() && taskstore.IsDerivedKey(m.Key) {
+	forTasks := ceiling
+	if len(record.Turns) > 0 { // The sender is unknown, but the functions without a turn are paused.
+		forTasks, _ = record.Find(limits.Scope{Kind: limits.KindTurns})
+	}
+	if full == nil || !forTasks.IsFull() && taskstore.IsDerivedKey(m.Key) {
 		return nil
 	}
 	mailbox := s.ReadEach(ctx, []coordinator.Read{coordinator.ReadChildren(journal.MailboxPath(journal.Of(to, spec)))})[0]

@@ -39,7 +39,7 @@ func ReadWait(ctx context.Context, s *coordinator.Session, id task.ID, spec *tas
 	}
 	r, _ := parseRecord(got[1]) // The next attempt reports a damaged record.
 	message, isSkipped := journal.Mail(got[0].Names, key)
-	w := Wait{IsOver: r.IsFinal() || isSkipped || message != "", Until: r.Until, IsDeclared: r.Declared}
+	w := Wait{IsOver: r.IsFinal() || isSkipped || message != "", Until: r.Until, IsDeclared: r.Declared || key == journal.Pause}
 	h := parseHead(got[2])
 	w.Bytes, w.topics = h.Bytes+h.StateBytes+len(got[0].Names)*journal.MaxInline, r.topics(key)
 	w.HasTopic = len(w.topics) > 0

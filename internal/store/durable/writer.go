@@ -24,6 +24,7 @@ type Attempt struct {
 	Fence    int64 // the zxid that created the assignment
 	Mask     *secret.Masker
 	Blobs    Blobs
+	Turns    *TurnWatch
 	IsScript bool // the attempt runs a command, whose submits and sends have no entries
 
 	IdempotencyKey string // see [journal.Progress].Origin
@@ -238,6 +239,9 @@ func (w *Writer) Apply(ctx context.Context, s *coordinator.Session, r journal.Re
 	}
 	if err == nil && reply.Blob != "" && reply.Value == nil && reply.IsFinal() {
 		reply.Value, err = w.Blobs.GetValue(ctx, reply.Blob)
+	}
+	if err == nil && r.Durable && !w.Spec.AtMostOnce && w.Turns.mustPause(ctx, s, w.Task) {
+		reply.Pause = true
 	}
 	return reply, err
 }

@@ -58,30 +58,33 @@ type update struct {
 
 const maxConflicts = 50
 
-// Append adds the items of a worker's request to their streams. A repeated request has no effect.
+// Append adds the items of a worker's request to their streams. It returns [stream.ErrFull] if the servers have no room.
+// A repeated request has no effect, and succeeds.
 func Append(ctx context.Context, s *coordinator.Session, r stream.Request, writes []Write) error {
 	var updates []*update
 	byTask := make(map[task.ID]*update, len(writes))
-	isDropping := lacksMemory(ctx, s, writes)
+	usage := memoryUsageFor(ctx, s, writes)
 	for _, w := range writes {
-		if isDropping {
-			w.Part = w.WithoutValues()
-		}
+		w.IsRefused = usage.DropsStreams()
 		if byTask[w.Task] == nil {
 			byTask[w.Task] = &update{id: w.Task}
 			updates = append(updates, byTask[w.Task])
 		}
 		byTask[w.Task].writes = append(byTask[w.Task].writes, w)
 	}
+	var refusal error
 	for range maxConflicts {
 		if err := prepare(ctx, s, r, updates); err != nil {
 			return err
 		}
 		updates = slices.DeleteFunc(updates, func(u *update) bool { return len(u.ops) == 0 })
+		if len(updates) > 0 && usage.DropsStreams() {
+			refusal = fmt.Errorf("%w: %s are in use; emit less, %s", stream.ErrFull, usage, limits.MemoryRemedy)
+		}
 		commit(ctx, s, updates)
 		trim(ctx, s, updates)
 		if updates = slices.DeleteFunc(updates, func(u *update) bool { return u.err == nil }); len(updates) == 0 {
-			return nil
+			return refusal
 		}
 		for _, u := range updates {
 			if err := u.resolveConflict(ctx, s); err != nil {
@@ -96,8 +99,8 @@ func Append(ctx context.Context, s *coordinator.Session, r stream.Request, write
 // requests.
 const checkedBytes = 16 << 10
 
-// lacksMemory reports whether the values of a request must be dropped, because the servers have no room.
-func lacksMemory(ctx context.Context, s *coordinator.Session, writes []Write) bool {
+// memoryUsageFor returns the usage of the memory budget, or zero for a small request.
+func memoryUsageFor(ctx context.Context, s *coordinator.Session, writes []Write) limits.MemoryUsage {
 	size := 0
 	for _, w := range writes {
 		for i := range w.Items {
@@ -105,10 +108,10 @@ func lacksMemory(ctx context.Context, s *coordinator.Session, writes []Write) bo
 		}
 	}
 	if size < checkedBytes {
-		return false
+		return limits.MemoryUsage{}
 	}
 	data, _, _ := s.Get(ctx, limits.BacklogPath) // The record is usually missing, and the write reports an outage.
-	return limits.ParseBacklog(data).Memory().DropsStreams()
+	return limits.ParseBacklog(data).Memory()
 }
 
 // prepare reads the heads, and sets the operations of each update.
@@ -228,12 +231,15 @@ func createRoot(ctx context.Context, s *coordinator.Session) error {
 // trimStep is how much a stream grows between two trims, each of which lists its blocks.
 const trimStep = 64 << 10
 
+// trimmedBefore returns an offset in a stream with the given end. [trim] deletes the blocks that begin before it.
+func trimmedBefore(end int64) int64 { return end - (stream.MaxTask - trimStep) }
+
 // trim deletes the oldest blocks of the streams that have outgrown [stream.MaxTask]. It ignores errors, because the
 // items are stored, and the next trim deletes the same blocks.
 func trim(ctx context.Context, s *coordinator.Session, updates []*update) {
 	var trims sync.WaitGroup
 	for _, u := range updates {
-		keepFrom := u.to - (stream.MaxTask - trimStep)
+		keepFrom := trimmedBefore(u.to)
 		if u.err != nil || keepFrom <= 0 || u.from/trimStep == u.to/trimStep {
 			continue
 		}

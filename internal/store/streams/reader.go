@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/policy/stream"
@@ -24,7 +25,9 @@ type Reader struct {
 	Position int64
 	Deliver  func(stream.Item) error
 
-	LastAttempt int // the number of the finished task's last attempt, for [Reader.Finish]
+	// These fields describe the finished task, for [Reader.Finish].
+	LastAttempt int
+	Ended       time.Time
 
 	lastHead int64 // the offset of the block that was in the head at the last read
 	headZxid int64 // the head's last change at that read
@@ -98,7 +101,11 @@ func (r *Reader) Finish(ctx context.Context, s *coordinator.Session, hadNone boo
 	}
 	head, root := got[1], got[2]
 	if head.Err != nil && !hadNone && isDeleted(r.Task, task.ID(root.Bytes)) {
-		return r.deliverItem(stream.GapAt(r.Position))
+		gap := stream.GapAt(r.Position)
+		if time.Since(r.Ended) < stream.Retention { // Only a lack of memory deletes a stream so early.
+			gap.Cause = stream.CauseMemory
+		}
+		return r.deliverItem(gap)
 	}
 	last := stream.ParseHead(head.Bytes)
 	if err := r.deliverUpTo(ctx, s, last.Block); err != nil || !last.IsSuperseded(r.LastAttempt) {
@@ -117,7 +124,7 @@ func (r *Reader) deliverUpTo(ctx context.Context, s *coordinator.Session, head s
 	}
 	if r.Position < head.Offset { // A reader that keeps up lacks only the end of the block that has just left the head.
 		got := s.GetEach(ctx, []string{blockPath(r.Task, r.lastHead)})[0]
-		if err := r.deliverStored(r.lastHead, got); err != nil {
+		if err := r.deliverStored(ctx, s, r.lastHead, got); err != nil {
 			return err
 		}
 	}
@@ -127,7 +134,7 @@ func (r *Reader) deliverUpTo(ctx context.Context, s *coordinator.Session, head s
 		}
 	}
 	r.lastHead = head.Offset
-	return r.deliver(head)
+	return r.deliver(ctx, s, head)
 }
 
 // catchUp delivers the blocks that begin before the given offset.
@@ -144,7 +151,7 @@ func (r *Reader) catchUp(ctx context.Context, s *coordinator.Session, end int64)
 			paths[i] = blockPath(r.Task, offset)
 		}
 		for i, got := range s.GetEach(ctx, paths) {
-			if err := r.deliverStored(some[i], got); err != nil {
+			if err := r.deliverStored(ctx, s, some[i], got); err != nil {
 				return err
 			}
 		}
@@ -153,16 +160,16 @@ func (r *Reader) catchUp(ctx context.Context, s *coordinator.Session, end int64)
 }
 
 // deliverStored skips a block that is missing, so that the next block reports the gap.
-func (r *Reader) deliverStored(offset int64, got coordinator.Got) error {
+func (r *Reader) deliverStored(ctx context.Context, s *coordinator.Session, offset int64, got coordinator.Got) error {
 	if got.Err != nil {
 		return readError(got)
 	}
-	return r.deliver(stream.Block{Offset: offset, Lines: got.Bytes})
+	return r.deliver(ctx, s, stream.Block{Offset: offset, Lines: got.Bytes})
 }
 
-func (r *Reader) deliver(b stream.Block) error {
+func (r *Reader) deliver(ctx context.Context, s *coordinator.Session, b stream.Block) error {
 	if r.Position < b.Offset {
-		if err := r.deliverItem(stream.GapAt(b.Offset)); err != nil {
+		if err := r.deliverMissing(ctx, s, b.Offset); err != nil {
 			return err
 		}
 	}
@@ -173,4 +180,16 @@ func (r *Reader) deliver(b stream.Block) error {
 	}
 	r.Position = max(r.Position, b.End())
 	return nil
+}
+
+// deliverMissing delivers the gap of deleted blocks. If they are too new for [trim], the sweeper has evicted them.
+func (r *Reader) deliverMissing(ctx context.Context, s *coordinator.Session, end int64) error {
+	gap, got := stream.GapAt(end), s.GetEach(ctx, []string{headPath(r.Task)})[0] // The stream may have grown.
+	if err := readError(got); err != nil {
+		return err
+	}
+	if trimmed := trimmedBefore(stream.ParseHead(got.Bytes).End()); got.Err == nil && (trimmed <= 0 || end > trimmed+stream.MaxBlock) {
+		gap.Cause = stream.CauseMemory
+	}
+	return r.deliverItem(gap)
 }

@@ -249,9 +249,49 @@ func TestItemsBecomeGapsAboveTheMemoryBudget(t *testing.T) {
 		f.send(writeOf(first, 1, checkedBytes))
 		record := limits.Backlog{Scopes: limits.MemoryUsage{Used: 120 << 20, Budget: 100 << 20}.Entries()}
 		must(f.s.Create(f.Context(), limits.BacklogPath, record.Encode(), coordinator.Persistent))
-		f.send(writeOf(first, 2, checkedBytes))
+		f.sequence++
+		for _, want := range []error{stream.ErrFull, nil} { // A worker of 1.6.0 repeats the request.
+			err := Append(f.Context(), f.s, stream.Request{Sender: "w", Sequence: f.sequence}, []Write{writeOf(first, 2, checkedBytes)})
+			if !errors.Is(err, want) {
+				f.Errorf("got %v, want %v", err, want)
+			}
+		}
 		must(0, f.s.Delete(f.Context(), limits.BacklogPath, coordinator.AnyVersion))
 		f.send(writeOf(first, 3, checkedBytes))
 		f.expect(first, 1, -1, 3)
+		f.expectCauses(&Reader{Task: first}, stream.CauseMemory)
+	})
+}
+
+// expectCauses checks the causes of a stream's gaps.
+func (f *fixture) expectCauses(r *Reader, want ...string) {
+	f.Helper()
+	var got []string
+	r.Deliver = func(item stream.Item) error {
+		if item.Gap {
+			got = append(got, item.Cause)
+		}
+		return nil
+	}
+	if must(0, r.Finish(f.Context(), f.s, false)); !slices.Equal(got, want) {
+		f.Errorf("the gaps of %s have the causes %q, want %q", r.Task, got, want)
+	}
+}
+
+func TestOnlyEvictedItemsHaveTheCauseMemory(t *testing.T) {
+	withTasks(t, func(f *fixture) {
+		f.send(writeOf(second, 0, 2000), writeOf(third, 0, 0))
+		f.send(writeOf(second, 1, 0))
+		f.create(task.StatusPath(third))
+		for n := range 50 {
+			f.send(writeOf(first, n, 30_000))
+		}
+		f.expectCauses(&Reader{Task: first}, "")
+
+		must(f.sweeper(200_000).Sweep(f.Context(), time.Now()))
+		for _, id := range []task.ID{first, second, third} {
+			f.expectCauses(&Reader{Task: id, Ended: time.Now()}, stream.CauseMemory)
+		}
+		f.expectCauses(&Reader{Task: third, Ended: time.Now().Add(-stream.Retention)}, "")
 	})
 }

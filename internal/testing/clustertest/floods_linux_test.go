@@ -28,11 +28,13 @@ const (
 	floodValueSize = 3600 // small enough for the servers to hold it
 	floodItemSize  = 32 << 10
 	floodItems     = 24
+	floodLoopSteps = 2000
 )
 
 var (
 	floodPlain   = mw.Define[string, mw.None]("plain")
 	floodJournal = mw.Define[int, mw.None]("journal", mw.Durable()) // records that many steps, and waits for a message
+	floodLoop    = mw.Define[int, mw.None]("loop", mw.Durable())    // waits for a message, and then records that many small steps
 	floodStream  = mw.Define[string, mw.None]("stream")
 )
 
@@ -49,6 +51,7 @@ func TestLongFloods(t *testing.T) {
 		{"streams", (*floodCluster).floodWithStreams},
 		{"messages", (*floodCluster).floodWithMessages},
 		{"journals", (*floodCluster).floodWithJournals},
+		{"started functions", (*floodCluster).floodWithStartedFunctions},
 		{"keys", (*floodCluster).floodWithKeys},
 	} {
 		hasPassed := t.Run(flood.name, func(t *testing.T) {
@@ -69,6 +72,7 @@ type floodCluster struct {
 
 	progress           atomic.Int64 // grows with everything that a handler does
 	accepted, finished atomic.Int64 // tasks
+	paused             atomic.Int64 // suspensions for the memory budget
 }
 
 func startFloodCluster(t *testing.T) *floodCluster {
@@ -88,7 +92,9 @@ func randomText(n int) string {
 }
 
 // startWorker runs a worker until the test ends.
-func (f *floodCluster) startWorker(t *testing.T) {
+func (f *floodCluster) startWorker(t *testing.T) { f.startWorkerWith(t, 64) }
+
+func (f *floodCluster) startWorkerWith(t *testing.T, slots int) {
 	finish := func(err error) error {
 		if f.progress.Add(1); err == nil {
 			f.finished.Add(1)
@@ -116,8 +122,18 @@ func (f *floodCluster) startWorker(t *testing.T) {
 		_, err := mw.Receive[bool](ctx, "last", mw.Forever)
 		return finish(err)
 	})
+	floodLoop.Do(mux, func(ctx context.Context, steps int) error {
+		_, err := mw.Receive[bool](ctx, "last", mw.Forever)
+		for n := 0; n < steps && err == nil; n++ {
+			_, err = mw.Step(ctx, "turn", func(context.Context) (int64, error) { return f.progress.Add(1), nil })
+		}
+		if err != nil && strings.Contains(err.Error(), "memory budget") {
+			f.paused.Add(1)
+		}
+		return finish(err)
+	})
 	var running sync.WaitGroup
-	running.Go(func() { _ = mw.NewWorker(mw.WorkerConfig{Client: f.workers, Mux: mux, Slots: 64}).Run(t.Context()) })
+	running.Go(func() { _ = mw.NewWorker(mw.WorkerConfig{Client: f.workers, Mux: mux, Slots: slots}).Run(t.Context()) })
 	t.Cleanup(running.Wait)
 }
 
@@ -183,7 +199,7 @@ func (f *floodCluster) floodWithKeys(t *testing.T) {
 	})
 }
 
-// A stream refuses nothing. Its reader receives a gap instead.
+// Emitting never fails. The reader receives a gap that names the memory budget.
 func (f *floodCluster) floodWithStreams(t *testing.T) {
 	first := must(floodStream.Submit(t.Context(), f.clients[0], ""))(t)
 	f.accepted.Add(1)
@@ -192,11 +208,11 @@ func (f *floodCluster) floodWithStreams(t *testing.T) {
 	must(submitCounted(t, f, f.clients[0], floodStream, *floodMemory<<20/(floodItems*floodItemSize), func() string { return "" }))(t)
 	f.awaitFinished(t)
 	for item, err := range first.Stream(t.Context(), "") {
-		if check(t, err); item.Gap {
+		if check(t, err); item.Gap && item.Cause == "memory" {
 			return
 		}
 	}
-	t.Error("the oldest stream has no gap")
+	t.Error("the oldest stream has no gap with the cause memory")
 }
 
 func (f *floodCluster) floodWithMessages(t *testing.T) {
@@ -213,6 +229,22 @@ func (f *floodCluster) floodWithMessages(t *testing.T) {
 func (f *floodCluster) floodWithJournals(t *testing.T) {
 	ids := must(submitCounted(t, f, f.clients[0], floodJournal, *floodMemory<<20/(floodSteps*floodValueSize), func() int { return floodSteps }))(t)
 	f.startWorker(t)
+	f.awaitRefusal(t)
+	f.sendLast(t, ids)
+}
+
+// All functions start before their journals grow, and then run concurrently. Their steps need twice the budget.
+func (f *floodCluster) floodWithStartedFunctions(t *testing.T) {
+	const stepBytes = 450
+	n := *floodMemory << 20 * 3 / 8 / (floodLoopSteps * stepBytes)
+	ids := must(submitCounted(t, f, f.clients[0], floodLoop, n, func() int { return floodLoopSteps }))(t)
+	f.startWorkerWith(t, n)
+	f.sendLast(t, ids)
+	f.awaitRefusal(t)
+	check(t, f.awaitProgress(t, func() bool { return f.paused.Load() > 0 }))
+}
+
+func (f *floodCluster) awaitRefusal(t *testing.T) {
 	check(t, f.awaitProgress(t, func() bool {
 		err := f.submitPlain(t, f.clients[0], 1, 8)
 		if err != nil && !errors.Is(err, submit.ErrFull) {
@@ -220,7 +252,6 @@ func (f *floodCluster) floodWithJournals(t *testing.T) {
 		}
 		return err != nil
 	}))
-	f.sendLast(t, ids)
 }
 
 // sendLast sends the message that each function needs to finish. The cluster must accept it, although it is full.

@@ -56,10 +56,13 @@ type cluster struct {
 	logged       atomic.Int64
 }
 
-func startCluster(t *testing.T, connect func(*cluster, coordinator.Config)) *cluster {
+func startCluster(t *testing.T, connect func(*cluster, coordinator.Config), options ...func(*zkserver.Config)) *cluster {
 	c := &cluster{t: t}
 	server := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) {
 		cfg.FS, cfg.SegmentBytes = countingFS{cfg.FS, &c.logged}, 8<<20 // all rounds fit into one segment
+		for _, apply := range options {
+			apply(cfg)
+		}
 	})
 	service := coordinator.Config{Servers: []string{server.Addr()}, Dial: c.requests.Through(server.Dial)}
 	m, err := master.New(master.Config{Coordinator: service, Listener: zktest.NewListener(), Retention: retention})

@@ -22,6 +22,8 @@ export type StreamItem<Value = unknown> = {
   element: number | undefined;
   /** Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps. */
   restart: boolean;
+  /** Set in a gap if the servers' memory budget has refused the items or deleted them early. */
+  cause?: "memory";
 } & ({ gap: false; value: Value } | { gap: true; value: undefined });
 
 /** @internal Reads one task's server-sent events. After a failure, it continues at its last cursor on any master. */
@@ -119,6 +121,6 @@ export class StreamReader {
 function toItem(data: string): StreamItem {
   const item = decode(data, "an item of the stream") as Partial<StreamItem> & { cursor: string };
   const { cursor, attempt = 0, step, element, restart = false } = item;
-  const common = { cursor, attempt, step, try: item.try, element, restart };
+  const common = { cursor, attempt, step, try: item.try, element, restart, ...(item.cause && { cause: item.cause }) };
   return item.gap ? { ...common, gap: true, value: undefined } : { ...common, gap: false, value: item.value ?? null };
 }

@@ -113,6 +113,7 @@ export function prepareRequest(execution: Execution, call: Key, request: (key: s
   return async () => {
     const announced = await journal.begin(key, 0);
     if (announced && isFinal(announced)) return announced;
+    execution.pauseIfAsked(); // The servers could refuse the child or the message.
     execution.checkLive();
     let fields: Fields;
     try {

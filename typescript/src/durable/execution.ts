@@ -16,6 +16,9 @@ import { errorOf } from "./stored_errors.js";
 import { StreamReplay } from "./stream_replay.js";
 import { TimerWatch } from "./timer_watch.js";
 
+/** The ending of a function that waits for room in the servers' memory budget. The replay continues its other waits. */
+const pause: Ending = { outcome: "snoozed", awaits: "step:mw: memory budget#1", retry_after: "87600h" };
+
 /** Unwinds the library's side of a call whose promise must never settle. */
 export class Blocked extends Error {}
 
@@ -61,6 +64,7 @@ export class Execution {
   #onIdle: () => void = () => undefined;
   #active = 0;
   #isBlocked = false;
+  #isPaused = false;
   #returned: Ending | undefined;
   /** The ending after a fault. It overrides everything that the function does. */
   #halt: Ending | undefined;
@@ -230,6 +234,13 @@ export class Execution {
     throw new Blocked();
   }
 
+  /** Blocks a new call if the servers lack memory. */
+  pauseIfAsked(): void {
+    if (!this.journal.mustPause) return;
+    this.#isPaused = true;
+    throw new Blocked();
+  }
+
   /** Throws unless the function has awaited all of its calls except this one. */
   checkIsOnlyCall(key: Key): void {
     const other = [...this.#unfinished].find((each) => each !== key);
@@ -267,6 +278,7 @@ export class Execution {
     if (this.pacing.isInDoubt && this.#races.areRepeated) this.#pathChecked ??= this.#checkPath();
     if (this.#pathChecked) await this.#pathChecked;
     await journal.endReplay();
+    if (!loaded && key.kind !== "continue") this.pauseIfAsked();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
     this.pacing.stop();
@@ -316,6 +328,7 @@ export class Execution {
     const returned = this.#returned;
     if (this.#halt) return this.#halt;
     if (this.attempt.signal.aborted) return { outcome: "interrupted" }; // The attempt reports the signal's reason.
+    if (this.#isPaused) return pause; // Even a failure may follow from the missing call.
     if (!returned) return this.#suspension();
 
     const abandoned = [...this.#unfinished].find(({ kind }) => kind !== "result");

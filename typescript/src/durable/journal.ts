@@ -37,6 +37,8 @@ export class Journal {
   hasProgressed = false;
   /** Whether a call has failed with the task's cancellation. */
   hasSeenCancellation = false;
+  /** Whether new calls must wait for memory. A compensation continues, because its time is limited. */
+  mustPause = false;
 
   readonly #entries = new Map<string, { entry: wire.JournalEntry; position: number }>();
   #nextPosition = 0;
@@ -115,6 +117,7 @@ export class Journal {
     this.#lastWrite = written;
     const reply = await written;
     checkUnmasked(reply);
+    this.mustPause = reply.pause === true && !this.listing.cancelling;
     if (fields.failed) this.#failures++;
     if (reply.done && key.kind !== "state" && !this.#entries.get(textOfKey(key))?.entry.done) this.hasProgressed = true;
     return reply;

@@ -1,3 +1,4 @@
+import { hasCode } from "../errors.js";
 import type * as wire from "../generated/wire.js";
 import { ProxyLimitError } from "../http/masters.js";
 import { after } from "../values/durations.js";
@@ -126,8 +127,8 @@ export class JobStream implements ItemSource {
 
   settle(refusal: Error | undefined): void {
     const [first] = this.#inFlight;
-    if (refusal && first) {
-      this.#log(describeRefusal(refusal));
+    if (refusal && first) this.#log(describeRefusal(refusal));
+    if (refusal && first && !hasCode(refusal, "stream_full")) { // After that error, the master has stored the gap.
       this.#owesGap = !this.hasUnsent && this.#inFlight.every(({ isGap }) => isGap);
       if (!this.#owesGap) {
         this.#gap = gapAt(first);

@@ -89,7 +89,7 @@ export class StreamQueue {
         await transport.once({ method: "POST", path: `${path}/stream-items`, body, signal, timeout, isShared: true });
         return;
       } catch (error) {
-        const isRateLimited = error instanceof ApiError && error.status === 429;
+        const isRateLimited = error instanceof ApiError && error.status === 429 && error.code !== "stream_full";
         if (!(error instanceof Interrupted || isRateLimited)) throw error;
       }
       await transport.backOff(failures, signal);

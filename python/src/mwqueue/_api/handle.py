@@ -71,6 +71,8 @@ class StreamItem:
     """Whether items may be missing here. A gap has no value."""
     restart: bool = False
     """Set in a gap if the task has run again and emitted other items. Discard the earlier items outside steps."""
+    cause: str | None = None
+    """In a gap, "memory" if the servers' memory budget has refused the items or deleted them early."""
 
 
 @dataclass(frozen=True)
@@ -477,7 +479,7 @@ class Handle(Generic[R]):
         task._check_order()
         with contextlib.closing(self._backend.stream(task._ref, after or "", abort)) as items:
             for item in items:
-                names = "attempt", "value", "step", "element", "gap", "restart"
+                names = "attempt", "value", "step", "element", "gap", "restart", "cause"
                 fields = {name: item[name] for name in names if name in item}
                 yield StreamItem(item["cursor"], try_=item.get("try"), **fields)
 

@@ -401,7 +401,8 @@ class Lease:
 
     async def _post_items(self, body: bytes) -> None:
         def raise_refusal(cause: Exception, earlier_failures: int) -> None:
-            if isinstance(cause, APIError) and cause.status != 429:  # Only an outage may delay the items of all jobs.
+            # Only an outage or a rate limit may delay the items of all jobs.
+            if isinstance(cause, APIError) and (cause.status != 429 or cause.code == "stream_full"):
                 raise cause
 
         path, timeouts = self._path + "/stream-items", (_ITEMS_TIMEOUT, _FIRST_ITEMS_TIMEOUT)

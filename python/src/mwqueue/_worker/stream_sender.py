@@ -168,6 +168,8 @@ class StreamSender:
         if not buffer.has_logged:
             buffer.has_logged = True
             log.warning("job %s: %s", buffer.job_id, _describe(error))
+        if error.code == "stream_full":  # The master has stored the gap.
+            return
         if buffer.unsent or any(item.data != _GAP for item in buffer.in_flight):
             buffer.prepend_gap(buffer.in_flight[0].number)
             self._ready.setdefault(buffer.job_id, buffer)

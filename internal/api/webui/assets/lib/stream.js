@@ -43,7 +43,8 @@ class Transcript {
     this.cursor = item.cursor;
     if (item.gap) {
       this.#open.clear();
-      const title = item.restart ? 'The task has run again, and has not repeated the items above.' : 'Items may be missing here.';
+      const missing = item.cause === 'memory' ? 'Items may be missing here, because the servers lacked memory.' : 'Items may be missing here.';
+      const title = item.restart ? 'The task has run again, and has not repeated the items above.' : missing;
       if (this.groups.at(-1)?.title !== title) this.groups.push({id: `gap ${item.cursor} ${title}`, title, parts: [], isGap: true});
       return;
     }

@@ -15,6 +15,7 @@ from ..._context.journal import Key, after_tries
 from ..._values.outcome import class_name
 from ..journal_errors import detail_of, text_of
 from .drivers import Driver
+from .journal import PAUSE
 from .matching import digest, is_settled
 from .retries import NO_RETRIES, RetryPolicy
 from .step_items import end_step, trying
@@ -53,11 +54,19 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
             return entry
         if journal.turns.is_new(key):
             await check_path(driver)
+        if key not in journal.entries:
+            await _pause_if_asked(driver)
         entry = await perform()
         if await driver.hold(key):
             async with driver.turn():  # The function reacts to the previous outcome first.
                 pass
         return entry
+
+
+async def _pause_if_asked(driver: Driver) -> None:
+    if driver.journal.must_pause() and not driver.has_deadline():  # A suspension would lose the deadline.
+        driver.journal.publisher.end_replay()
+        await driver.suspend(PAUSE)
 
 
 async def check_path(driver: Driver) -> None:
@@ -100,6 +109,8 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
     has_new_failures = journal.confirmed_failures < journal.stored_failures
     if tries or key.kind != "step" or has_new_failures or journal.cancellation():
         reply = await _begin(driver, key, is_further_try=tries > 0)
+    if key.kind != "step" and not is_settled(reply):  # The servers could refuse the child or the message.
+        await _pause_if_asked(driver)
     while not is_settled(reply):
         await _back_off(driver, reply)
         journal.check_live()

@@ -26,6 +26,9 @@ from .turns import Turns
 _CALLS = {"result": "a task's result", "continue": "continue_as_new"}
 _NEXT_RUN = str(Key("continue", "run", 1))
 
+PAUSE: Document = {"kind": "step", "awaits": "step:mw: memory budget#1", "retry_after": 10 * 365 * 24 * 3600}
+"""The suspension of a function that waits for room in the servers' memory budget."""
+
 
 class DeclaredJournal(Journal):
     """Holds the loaded entries, the pending waits, and what the attempt has stored."""
@@ -57,6 +60,7 @@ class DeclaredJournal(Journal):
         """A receive or select that the function has cancelled."""
         self.stored_failures = self.confirmed_failures = 0
         self._is_cancelling = False  # The task was cancelled before this attempt.
+        self._lacks_memory = False  # according to the last reply
         self.is_legacy = False
         """Whether the journal began without the declaration, so that its children and sends have no entries."""
         self.thread = threading.get_ident()
@@ -86,6 +90,14 @@ class DeclaredJournal(Journal):
         self.turns = Turns(loaded, self._has_ended, self._is_cancelling)
         # After a backoff, a loaded failure may not be final yet.
         self.stored_failures = int(any(entry.get("failed") for entry in settled.values()))
+
+    def accept(self, reply: Document) -> Document:
+        self._lacks_memory = bool(reply.get("pause"))
+        return super().accept(reply)
+
+    def must_pause(self) -> bool:
+        """Report whether new calls must wait for memory. A compensation continues, because its time is limited."""
+        return self._lacks_memory and not self._is_cancelling
 
     def _has_ended(self) -> bool:
         return bool(self.report or self._refusal or self.is_stopping or self.is_closed)
@@ -227,8 +239,9 @@ class DeclaredJournal(Journal):
             if self._refusal or (self.report and not self.pending):
                 return
             self.pending.append(reply)
-            decisive = min(self.pending, key=lambda each: (each["kind"] == "step", each.get("retry_after", 0)))
-            delay = max(0, min(each.get("retry_after", 0) for each in self.pending))
+            waits = [PAUSE] if PAUSE in self.pending else self.pending  # The replay continues the other waits.
+            decisive = min(waits, key=lambda each: (each["kind"] == "step", each.get("retry_after", 0)))
+            delay = max(0, min(each.get("retry_after", 0) for each in waits))
             self.report = {"outcome": "snoozed", "awaits": decisive["awaits"], "retry_after": format_duration(delay)}
 
     @contextlib.contextmanager
