@@ -108,11 +108,11 @@ func (s debianSite) awaitApache() {
 	}
 }
 
-// awaitMW waits until mw serves clients, and checks that no other port is open.
+// awaitMW waits until mw serves clients, and checks that no other port is open to the network.
 func (s debianSite) awaitMW() {
 	s.t.Helper()
 	s.Await("systemctl is-active mw-server && mw zk ls /")
-	mustContain(s.t, s.ports(), `^[^\n]*:2181 .*"mw".*$`)
+	mustContain(s.t, s.Run("ss -Hltnp not src 127.0.0.1"), `^[^\n]*:2181 .*"mw".*$`)
 }
 
 // mwDir returns mw's data directory.
