@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/api"
@@ -94,6 +95,10 @@ func TestJournalCallsTakeTwoRoundTripsOnAnyMaster(t *testing.T) {
 		trips := f.countRoundTrips(f.dial)
 		s := f.worker().s
 		s.GetEach(f.Context(), slices.Repeat([]string{task.TasksPath}, 100)) // A new session reads in small batches.
+
+		// A session's first step starts a watch in the background.
+		f.callJournals(stepCall(jobs[0], "first", ""))
+		synctest.Wait()
 		for _, name := range []string{"a", "b", "c", "d"} {
 			var here, there []api.JournalCall
 			for _, j := range jobs {

@@ -15,10 +15,9 @@ import (
 type TurnWatch struct {
 	mu      sync.Mutex
 	session *coordinator.Session
-	keys    <-chan coordinator.Data
 
-	changes int // of /keys
-	cleared int // the value of changes before the last read that found no turns
+	alarms  int // how often the watch has found that turns may be in effect
+	cleared int // the value of alarms before the last read that found no turns
 }
 
 // mustPause reports whether a function must suspend before its next new call. A nil TurnWatch never pauses.
@@ -26,34 +25,45 @@ func (w *TurnWatch) mustPause(ctx context.Context, s *coordinator.Session, id ta
 	if w == nil {
 		return false
 	}
-	changes, isCleared := w.poll(s)
+	alarms, isCleared := w.poll(s)
 	if isCleared {
 		return false
 	}
-	got := s.GetEach(ctx, []string{limits.BacklogPath})[0]
-	if readError(got) != nil { // The next call reads again.
-		return false
-	}
-	record := limits.ParseBacklog(got.Bytes)
-	if _, isOn := record.Find(limits.Scope{Kind: limits.KindTurns}); isOn {
-		return !record.HasTurn(string(id))
+	record, isOn, err := readTurns(ctx, s)
+	if isOn || err != nil { // After an error, the next call reads again.
+		return isOn && !record.HasTurn(string(id))
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cleared = max(w.cleared, changes)
+	w.cleared = max(w.cleared, alarms)
 	return false
 }
 
-func (w *TurnWatch) poll(s *coordinator.Session) (changes int, isCleared bool) {
+// poll returns the state of the watch, and starts the watch if necessary.
+func (w *TurnWatch) poll(s *coordinator.Session) (alarms int, isCleared bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == nil || w.session != s && w.session.Context().Err() != nil {
-		w.session, w.keys = s, s.FollowData(s.Context(), task.KeysPath)
+		w.session = s
+		go w.follow(s)
 	}
-	select {
-	case <-w.keys:
-		w.changes++
-	default:
+	return w.alarms, w.cleared == w.alarms
+}
+
+// follow runs until the session ends.
+func (w *TurnWatch) follow(s *coordinator.Session) {
+	for range s.FollowData(s.Context(), task.KeysPath) {
+		if _, isOn, err := readTurns(s.Context(), s); isOn || err != nil {
+			w.mu.Lock()
+			w.alarms++
+			w.mu.Unlock()
+		}
 	}
-	return w.changes, w.cleared == w.changes
+}
+
+func readTurns(ctx context.Context, s *coordinator.Session) (record limits.Backlog, isOn bool, _ error) {
+	got := s.GetEach(ctx, []string{limits.BacklogPath})[0]
+	record = limits.ParseBacklog(got.Bytes)
+	_, isOn = record.Find(limits.Scope{Kind: limits.KindTurns})
+	return record, isOn, readError(got)
 }
