@@ -53,8 +53,11 @@ func dialDefault(ctx context.Context, network, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
 	conn, err := socket.DialTrusted(ctx, network, addr)
-	if errors.Is(err, socket.ErrForeignServer) {
-		err = fmt.Errorf("%w; if you trust it, pass --servers %s or set MW_SERVERS", err, addr)
+	if _, hasNotConnected := errors.AsType[*net.OpError](err); err == nil || hasNotConnected {
+		return conn, err
 	}
-	return conn, err
+	if os.Getenv(ImpliedServersVariable) != "" { // MW_SERVERS already has the address, so setting it changes nothing.
+		return nil, fmt.Errorf("%w; if you trust it, pass --servers %s to this command or to its worker", err, addr)
+	}
+	return nil, fmt.Errorf("%w; if you trust it, pass --servers %s or set MW_SERVERS", err, addr)
 }

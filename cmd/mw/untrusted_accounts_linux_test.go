@@ -54,8 +54,8 @@ func onOwnThread(do func()) {
 	<-done
 }
 
-// startWithoutNetlink starts a command in a sandbox that blocks sock_diag.
-func startWithoutNetlink(cmd *exec.Cmd) (err error) {
+// startWithoutNetlink starts a command in a sandbox that blocks sock_diag. Only root can also hide /proc.
+func startWithoutNetlink(cmd *exec.Cmd, hidesProc bool) (err error) {
 	const load, jumpIfEqual, call, firstArgument = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ, 0, 16
 	filter := []unix.SockFilter{
 		{Code: load, K: call},
@@ -67,6 +67,11 @@ func startWithoutNetlink(cmd *exec.Cmd) (err error) {
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	onOwnThread(func() {
+		if hidesProc {
+			if err = hideProc(cmd.Path); err != nil {
+				return
+			}
+		}
 		if err = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 			return
 		}
@@ -79,14 +84,71 @@ func startWithoutNetlink(cmd *exec.Cmd) (err error) {
 	return err
 }
 
+// hideProc gives the calling thread a mount namespace in which /proc has only the link to a program.
+func hideProc(program string) error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return err
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		return err
+	}
+	if err := unix.Mount("tmpfs", "/proc", "tmpfs", 0, ""); err != nil {
+		return err
+	}
+	return errors.Join(os.Mkdir("/proc/self", 0o755), os.Symlink(program, "/proc/self/exe"))
+}
+
+func TestAccountsAreIdentifiedWithoutSockDiag(t *testing.T) {
+	needsRoot(t)
+	if !inOwnNetwork(t) {
+		return
+	}
+	run := func(line string) (string, error) {
+		var out strings.Builder
+		cmd := mwCommand(t, line, "MW_CONNECT_TIMEOUT=1m")
+		cmd.Stdout, cmd.Stderr = &out, &out
+		if err := startWithoutNetlink(cmd, false); err != nil {
+			t.Fatal(err)
+		}
+		err := cmd.Wait()
+		return out.String(), err
+	}
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	stop := forwardAs(t, stranger, silent.Addr().String())
+	if out, err := run("submit true"); err == nil || !strings.Contains(out, "another account, user 4102") {
+		t.Errorf("a submit to another account's port: %v\n%s", err, out)
+	}
+	stop()
+
+	dev := mwCommand(t, "dev --workers 1")
+	if err := startWithoutNetlink(dev, false); err != nil {
+		t.Fatal(err)
+	}
+	defer dev.Wait()
+	defer dev.Process.Signal(syscall.SIGTERM)
+	if out, err := run("submit true"); err != nil {
+		t.Fatalf("the owner's submit: %v\n%s", err, out)
+	}
+	if answer := answerTo(t, coordinator.DefaultServer, stranger, "ruok"); !strings.Contains(answer, socket.PeerExplanation) {
+		t.Errorf("another account is answered with %q", answer)
+	}
+}
+
 func TestProcessThatCannotIdentifyAccountsDoesNotStart(t *testing.T) {
 	t.Parallel()
+	needsRoot(t)
 	server := reference.FreeAddr(t)
 	for _, line := range []string{"server --listen " + server, "dev --listen " + server, "master --api-listen none", "worker"} {
 		var out strings.Builder
 		cmd := mwCommand(t, line, "MW_SERVERS="+server)
 		cmd.Stderr = &out
-		if err := startWithoutNetlink(cmd); err != nil {
+		if err := startWithoutNetlink(cmd, true); os.IsPermission(err) {
+			t.Skip("this container does not permit mount namespaces")
+		} else if err != nil {
 			t.Fatal(err)
 		}
 		if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "use access files, or admit every account with --shared") {
@@ -94,7 +156,7 @@ func TestProcessThatCannotIdentifyAccountsDoesNotStart(t *testing.T) {
 		}
 	}
 	cmd := mwCommand(t, "server --shared --listen "+server)
-	if err := startWithoutNetlink(cmd); err != nil {
+	if err := startWithoutNetlink(cmd, true); err != nil {
 		t.Fatal(err)
 	}
 	defer cmd.Wait()
@@ -193,6 +255,9 @@ func TestDefaultAddressNeedsATrustedAccount(t *testing.T) {
 		if err == nil || !strings.Contains(string(out), "another account, user 4102; if you trust it, pass --servers") {
 			t.Errorf("%s mw %s: %v, want the account and the remedy; output:\n%s", tt.env, tt.line, err, out)
 		}
+	}
+	if out, _ := mwCommand(t, "submit true", implied...).CombinedOutput(); !strings.Contains(string(out), "or to its worker") {
+		t.Errorf("a task's remedy does not name its worker:\n%s", out)
 	}
 	t.Setenv("MW_SERVERS", "")
 	client, err := mw.Open(mw.ClientConfig{Access: "none"})

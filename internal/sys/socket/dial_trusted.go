@@ -41,7 +41,7 @@ func checkServer(conn net.Conn) error {
 			return fmt.Errorf("%w: %w", ErrForeignServer, err)
 		}
 	}
-	if err != nil { // The server has just exited.
+	if err != nil { // The server has just exited, or is behind address translation.
 		return fmt.Errorf("cannot identify the server's account: %w", err)
 	}
 	if !isOwnOrRoot(uid) && !isService(uid) {

@@ -46,5 +46,6 @@ func checkLookup() error {
 	return nil
 }
 
-// ErrNoLookup means that this system cannot identify the account of a connection, as in a sandbox without sock_diag(7).
+// ErrNoLookup means that this system cannot identify the account of a connection, as in a sandbox without
+// sock_diag(7) and /proc.
 var ErrNoLookup = errors.New("this system cannot identify the account of a connection")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -31,9 +32,18 @@ type (
 	}
 )
 
+// hasSockDiag is set after the first successful query. Until then, a failed query is repeated in /proc, because a kernel
+// without INET_DIAG reports the same error as for a missing socket.
+var hasSockDiag atomic.Bool
+
 // socketUser returns the owner of the socket that is bound to source and connected to destination.
 func socketUser(source, destination *net.TCPAddr) (uid int, err error) {
 	r, err := query(requestFor(source, destination))
+	if err != nil && !hasSockDiag.Load() {
+		return searchTCPTables(func(rows []tcpRow) (int, error) {
+			return connectionOwner(rows, source.AddrPort(), destination.AddrPort())
+		})
+	}
 	if err != nil {
 		return 0, fmt.Errorf("look up the owner of a socket: %w", err)
 	}
@@ -52,6 +62,9 @@ func listenerUser(addr net.Addr) (uid int, err error) {
 		return 0, errNoPeer
 	}
 	r, err := query(requestFor(port, &net.TCPAddr{IP: port.IP})) // No connection has port 0, so the kernel finds the listener.
+	if err != nil && !hasSockDiag.Load() {
+		return searchTCPTables(func(rows []tcpRow) (int, error) { return listenerOwner(rows, port.AddrPort()) })
+	}
 	if err != nil || r.Inode == 0 {
 		return 0, errNoPeer
 	}
@@ -101,6 +114,8 @@ func query(q request) (r response, err error) {
 	if len(messages) == 0 || messages[0].Header.Type != unix.SOCK_DIAG_BY_FAMILY {
 		return r, errors.New("the kernel did not describe the socket")
 	}
-	_, err = binary.Decode(messages[0].Data, binary.NativeEndian, &r)
+	if _, err = binary.Decode(messages[0].Data, binary.NativeEndian, &r); err == nil {
+		hasSockDiag.Store(true)
+	}
 	return r, err
 }

@@ -61,8 +61,8 @@ Replacing Apache ZooKeeper:
 
 Security:
    Any client of the server can run commands on every worker, so by default the
-   server listens only on loopback, and on Linux admits only your own account
-   and root. --shared and --shared-group admit other accounts.
+   server listens only on loopback, and admits only your own account and root.
+   --shared and --shared-group admit other accounts.
    With a server access file (see "mw access"), the server needs no flags: the
    file lists the members, all connections use mTLS, and clients need their own
    access files. While you migrate a running cluster, --insecure also accepts
