@@ -119,6 +119,14 @@ def stoppable(path, blocks=True):
 
 
 @mw.task
+def report_pin(path):
+    Path(path).touch()
+    while Path(path).exists():
+        time.sleep(0.01)
+    Path(path).write_text(mw.Client()._backend.http.login.pin)
+
+
+@mw.task
 async def astoppable(path):
     try:
         Path(path + ".started").touch()

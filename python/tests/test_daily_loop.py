@@ -267,6 +267,22 @@ def test_local_login_reaches_only_its_master(no_queue, tmp_path):
     assert isinstance(submit.exception(), mw.Error)
 
 
+@pytest.mark.parametrize("has_url", [False, True])
+def test_task_verifies_a_master_that_is_stopped(start, no_queue, tmp_path, monkeypatch, has_url):
+    address, marker = free_address(), tmp_path / "marker"
+    with daemon("dev", "--workers=1", "--listen=127.0.0.1:0", f"--api-listen={address}", env=os.environ) as dev:
+        eventually((tmp_path / "state/dev-login.json").exists)
+        if has_url:
+            monkeypatch.setenv("MW_URL", f"http://{address}")
+        start("application_tasks", "-c1")
+        t.report_pin.using(mw.Client()).submit(str(marker))
+        eventually(marker.exists)
+        dev.terminate()
+        dev.wait(PATIENCE)
+    marker.unlink()
+    eventually(lambda: marker.exists() and "BEGIN CERTIFICATE" in marker.read_text())
+
+
 def test_configuring_needs_no_queue(no_queue):
     program = """
 import os, mwqueue as mw

@@ -12,7 +12,7 @@ import socket
 import sys
 
 from . import __version__
-from ._base.config import await_queue, find_login
+from ._base.config import await_queue, find_login, share_with_tasks
 from ._base.errors import APIError, Error
 from ._base.http import Transport
 from ._worker import reload, solo
@@ -148,6 +148,7 @@ def main() -> None:
         _await_queue()
         # Tasks use their attempt tokens or MW_TOKEN, so they do not need to inherit the worker's token.
         transport = Transport(find_login(token=os.environ.pop("MW_WORKER_TOKEN", None)), retry_for=0)
+        share_with_tasks(transport.login)
         if is_solo:
             solo.serve(settings, transport, reloads, environment)
         elif reloads:

@@ -157,7 +157,7 @@ export class Masters {
         master.isUntrusted ||= Boolean((outgoing.socket as TLSSocket | null)?.authorizationError);
         if (!this.isConfirmed && this.#all.every((each) => each.isUntrusted)) {
           for (const each of this.#all) each.isUntrusted = false;
-          const remedy = this.#isPinned ? "another program has the port" : trustRemedy(error.code);
+          const remedy = this.#isPinned ? pinRemedy : trustRemedy(error.code);
           reject(new ConfigError(`cannot verify ${this.url}: ${error.message}; ${remedy}`));
         }
         reject(new Interrupted(error.message || String(error.code)));
@@ -188,6 +188,8 @@ function headersOf({ body, call, idempotencyKey, joins }: Request, token: string
   return headers;
 }
 
+const pinRemedy = "stop the other program on that port, or restart this program if the master has a new MW_DATA";
+
 function newMaster(text: string, { ca, pin }: Login): Master {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (!url || !["http:", "https:"].includes(url.protocol) || url.username || url.port === "0") {
@@ -197,7 +199,7 @@ function newMaster(text: string, { ca, pin }: Login): Master {
   // Only the master has the key of a pinned certificate, so no other account can pose as the master.
   const trust = pin ? { ca: pin, checkServerIdentity: () => undefined } : trustOptions(ca);
   const agent = isSecure ? new https.Agent({ keepAlive: true, ...trust }) : new http.Agent({ keepAlive: true });
-  const { hostname, port } = urlToHttpOptions(url);
+  const { hostname, port = url.protocol === "http:" ? 80 : 443 } = urlToHttpOptions(url);
   const prefix = url.pathname.replace(/\/$/, "");
   const send = isSecure ? https.request : http.request;
   return { send, options: { hostname, port, agent }, url: text, prefix, isAccepted: false, isUntrusted: false };

@@ -48,7 +48,7 @@ def find_login(
     """Complete the arguments from the environment, `mw login` and a local queue, in that order."""
     url = url or os.environ.get("MW_URL", "")
     token = (token or os.environ.get("MW_TOKEN", "")).strip()
-    login = _stored_login(url) or Login(url, "")
+    login = _stored_login(url) or (_inherited_login(url) if fallback_token else None) or Login(url, "")
     if not login.url:
         raise ConfigError(_NO_QUEUE)
     pin = "" if url and token else login.pin  # The stored login may describe an earlier master.
@@ -63,6 +63,16 @@ def find_login(
         except (OSError, ValueError) as error:
             raise ConfigError(f"cannot read the CA certificate: {error}") from None
     return login
+
+
+def share_with_tasks(login: Login) -> None:
+    """Pass a worker's address and pin to its tasks, because a stopped master has removed the local login."""
+    os.environ.update(MW_ATTEMPT_URL=login.url, MW_ATTEMPT_PIN=login.pin)
+
+
+def _inherited_login(url: str) -> Login | None:
+    login = Login(os.environ.get("MW_ATTEMPT_URL", ""), "", pin=os.environ.get("MW_ATTEMPT_PIN", ""))
+    return login if login.pin and url.rstrip("/") in ("", login.url.rstrip("/")) else None
 
 
 def await_queue(log: logging.Logger) -> None:

@@ -42,6 +42,7 @@ _MAX_IDLE = 32
 _NETWORK_ERRORS = (OSError, http.client.HTTPException)
 _WRAPPED_ERROR = 207
 _NO_EFFECT_CODES = ("overloaded", "not_ready", "no_queue")
+_PIN_REMEDY = "stop the other program on that port, or restart this program if the master has a new MW_DATA"
 _WRAP_ERRORS = "Mw-Wrap-Errors: true\r\n"
 
 # The URLs at which a supported master has responded. Transports share them, because each attempt of a task has its own.
@@ -327,7 +328,7 @@ class Transport:
         self._untrusted.add(master)
         if len(self._untrusted) == len(self.masters):
             self._untrusted.clear()
-            remedy = "another program has the port" if self.login.pin else "set MW_TLS_CA to the CA's file"
+            remedy = _PIN_REMEDY if self.login.pin else "set MW_TLS_CA to the CA's file"
             raise ConfigError(f"cannot verify {self.login.url}: {error}; {remedy}") from None
 
     def open(
