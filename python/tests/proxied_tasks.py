@@ -99,3 +99,23 @@ async def pausing_concurrently() -> list[int]:
         return await mw.astep(name + "2", attempt)
 
     return list(await asyncio.gather(branch("a"), branch("b")))
+
+
+@mw.task(durable=True)
+async def pausing_after_a_running_step() -> list[int]:
+    released = asyncio.Event()
+
+    async def attempt() -> int:
+        return mw.current_job().attempt
+
+    async def slow() -> int:
+        await released.wait()
+        return await attempt()
+
+    async def release() -> int:
+        await mw.astep("a", attempt)
+        last = await mw.astep("b", attempt)
+        released.set()
+        return last
+
+    return [*await asyncio.gather(mw.astep("slow", slow), release()), await mw.astep("c", attempt)]

@@ -371,7 +371,14 @@ def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, mo
     assert [routes.count(route) for route in ("journal-calls", "journal", "entries")] == [0, 8, 8 * 3]
 
 
-@pytest.mark.parametrize(("task", "attempts"), [(tasks.pausing, [1, 2, 3, 3]), (tasks.pausing_concurrently, [2, 2])])
+@pytest.mark.parametrize(
+    ("task", "attempts"),
+    [
+        (tasks.pausing, [1, 2, 3, 3]),
+        (tasks.pausing_concurrently, [2, 2]),
+        (tasks.pausing_after_a_running_step, [1, 1, 2]),
+    ],
+)
 def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, attempts):
     forward = Handler.forward
 

@@ -311,8 +311,26 @@ test("items that the memory budget refuses are not sent again", async (t) => {
   assert.equal(bodies.length, 1);
 });
 
+const askToPause = (body: string) => (body.includes('"entries"') ? body : body.replace('"kind":"step"', '"pause": true'));
+
+test("a function does not pause for memory while a step runs", async (t) => {
+  const proxy = await startProxy(cluster.env.MW_URL, () => undefined, askToPause);
+  const task = durable(async (job) => {
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    const branch = async (): Promise<void> => {
+      for (const name of ["a", "b"]) await job.step(name, () => job.emit(name));
+      release();
+    };
+    await Promise.all([job.step("slow", () => released), branch()]);
+    await job.step("c", () => job.emit("c"));
+  });
+  const handle = await start(t, task, proxy.url);
+  t.after(proxy.close);
+  assert.deepEqual(await transcriptOf(handle), ["1 a/1 a", "1 b/1 b", "2 c/1 c"]);
+});
+
 test("a function pauses for memory before its next new call", async (t) => {
-  const askToPause = (body: string) => (body.includes('"entries"') ? body : body.replace('"kind":"step"', '"pause": true'));
   const proxy = await startProxy(cluster.env.MW_URL, () => undefined, askToPause);
   const task = durable(async (job) => {
     for (const name of ["a", "b", "c"]) await job.step(name, () => job.emit(name));

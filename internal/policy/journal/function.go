@@ -133,8 +133,8 @@ func (f *Function) startEffect(ctx context.Context, key Key) (Entry, error) {
 	if err == nil && reply.Awaits != "" {
 		err = f.backOff(ctx, reply)
 	}
-	if err == nil && key.IsAnnounced() && !reply.IsFinal() { // The servers could refuse the child or the message.
-		err = f.pauseIfAsked()
+	if err == nil && key.IsAnnounced() && !reply.IsFinal() && f.mustPause() { // The servers could refuse the child or the message.
+		err = f.run.halt(Suspend(Pause.String(), Indefinite))
 	}
 	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry
@@ -171,8 +171,7 @@ func (f *Function) beginTry(key Key) error {
 			return f.run.halt(&Halt{Reason: err.Error(), Stopped: true})
 		}
 	}
-	f.run.beginTry(key)
-	return nil
+	return f.run.beginTry(key)
 }
 
 // NextTry returns the backoff after a step's failed try, or 0 if the failure is final. The policy has the fields Retries
@@ -218,10 +217,11 @@ func (f *Function) startAt(key Key) (Entry, error) {
 	e := f.run.stored[key]
 	switch {
 	case e == nil:
-		if err := f.endReplay(); err != nil {
-			return Entry{Key: key}, err
+		err := f.endReplay()
+		if err == nil && f.mustPause() {
+			err = f.run.pauseBetweenTries()
 		}
-		return Entry{Key: key}, f.pauseIfAsked()
+		return Entry{Key: key}, err
 	case !e.IsFinal():
 		return *e, f.endReplay()
 	case e.Blob != "":
@@ -234,15 +234,11 @@ func (f *Function) startAt(key Key) (Entry, error) {
 	return *e, nil
 }
 
-// pauseIfAsked suspends the task if the servers lack memory. A compensation continues, because its time is limited.
-func (f *Function) pauseIfAsked() error {
+// mustPause reports whether new calls must wait for memory. A compensation continues, because its time is limited.
+func (f *Function) mustPause() bool {
 	f.mu.Lock()
-	pauses := f.pauses
-	f.mu.Unlock()
-	if !pauses || f.Cancelling {
-		return nil
-	}
-	return f.run.halt(Suspend(Pause.String(), Indefinite))
+	defer f.mu.Unlock()
+	return f.pauses && !f.Cancelling
 }
 
 // check returns an error if the attempt must not start or record anything but results.
@@ -310,6 +306,10 @@ func (f *Function) backOff(ctx context.Context, reply Reply) error {
 
 // store records the outcome of a try.
 func (f *Function) store(key Key, o Outcome) (Reply, error) {
+	var ended error
+	if o.Failed { // The end of the attempt may have caused the failure. A pause after endTry has not.
+		ended = f.check()
+	}
 	took := f.run.endTry(key)
 	if o.Err == nil {
 		o.Err = CheckSize(len(o.Value))
@@ -322,8 +322,8 @@ func (f *Function) store(key Key, o Outcome) (Reply, error) {
 		defer stop()
 		return f.storeInTurn(patient, Request{Key: key, Value: o.Value, Command: o.Command, Took: took})
 	}
-	if err := f.check(); err != nil { // The end of the attempt may have caused the failure.
-		return Reply{}, err
+	if ended != nil {
+		return Reply{}, ended
 	}
 	request := Request{Key: key, Failure: o.Failure, Command: o.Command, Took: took}
 	if key.Kind == Result {

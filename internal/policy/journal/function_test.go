@@ -46,3 +46,35 @@ func TestNoEffectStartsAfterTheLease(t *testing.T) {
 		}
 	}
 }
+
+// A pausingStore asks for a pause in every reply.
+type pausingStore struct{ Store }
+
+func (pausingStore) Open(context.Context) (Listing, error) { return Listing{}, nil }
+
+func (pausingStore) Apply(_ context.Context, r Request) (Reply, error) {
+	return Reply{Entry: Entry{Key: r.Key, Done: !r.Begin}, Pause: true}, nil
+}
+
+func TestNoPauseWhileAStepRuns(t *testing.T) {
+	f, err := NewRun(pausingStore{}, false).Declare(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	step := func(name string, run func()) error {
+		_, err := f.Do(t.Context(), Step, name, func(Key, int) Outcome { run(); return Outcome{} })
+		return err
+	}
+	started, released, slow := make(chan struct{}), make(chan struct{}), make(chan error)
+	go func() { slow <- step("slow", func() { close(started); <-released }) }()
+	<-started
+	err = errors.Join(step("a", func() {}), step("b", func() {}))
+	close(released)
+	if err = errors.Join(err, <-slow); err != nil {
+		t.Errorf("while a step was running: %v", err)
+	}
+	err = step("c", func() { t.Error("a step has run instead of the pause") })
+	if halt, _ := errors.AsType[*Halt](err); halt == nil || halt.Awaits != Pause.String() {
+		t.Errorf("got %v, want a pause", err)
+	}
+}

@@ -122,17 +122,33 @@ func (r *Run) Progress(ctx context.Context) (Progress, error) {
 // finishGrace is how long the result of a step may take to be stored after its context has ended.
 const finishGrace = 5 * time.Second
 
-// beginTry notes that a step is about to run. It ignores other calls.
-func (r *Run) beginTry(key Key) {
+// beginTry notes that a step is about to run, and fails if the function has paused. It ignores other calls.
+func (r *Run) beginTry(key Key) error {
 	if key.Kind != Step {
-		return
+		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if h := r.state.Halt; h != nil && h.Awaits == Pause.String() {
+		return h
+	}
 	if r.started == nil {
 		r.started = make(map[Key]time.Time)
 	}
 	r.started[key] = time.Now()
+	return nil
+}
+
+// pauseBetweenTries suspends the task for the memory budget, unless a step is running. The suspension could cancel that
+// step, as in an errgroup, or let it win a race.
+func (r *Run) pauseBetweenTries() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.started) > 0 {
+		return nil
+	}
+	r.state.Halt = cmp.Or(r.state.Halt, Suspend(Pause.String(), Indefinite))
+	return r.state.Halt
 }
 
 // endTry returns the time since beginTry. It returns 0 if the start is unknown, as after a reload of the worker.

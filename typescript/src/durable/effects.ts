@@ -85,7 +85,7 @@ export function prepareStep(execution: Execution, key: Key, run: (step: Step) =>
       if (timeout) await timeout.idle;
       execution.checkLive();
       const started = performance.now();
-      const fields = await tryOnce(previous);
+      const fields = await execution.runStep(() => tryOnce(previous));
       fields.took = Math.max(1, Math.round((performance.now() - started) * 1000)) / 1e6;
       if (fields.failed) await execution.beforeFailure(key);
       reply = await journal.write(key, fields);

@@ -65,6 +65,7 @@ export class Execution {
   #active = 0;
   #isBlocked = false;
   #isPaused = false;
+  #runningSteps = 0;
   #returned: Ending | undefined;
   /** The ending after a fault. It overrides everything that the function does. */
   #halt: Ending | undefined;
@@ -236,9 +237,18 @@ export class Execution {
 
   /** Blocks a new call if the servers lack memory. */
   pauseIfAsked(): void {
-    if (!this.journal.mustPause) return;
-    this.#isPaused = true;
-    throw new Blocked();
+    this.#isPaused ||= this.journal.mustPause; // No other branch may overtake a blocked call.
+    if (this.#isPaused) throw new Blocked();
+  }
+
+  /** Runs one try of a step. The function does not pause meanwhile, because the step could wait for a call, or race it. */
+  async runStep<T>(tryOnce: () => Promise<T>): Promise<T> {
+    this.#runningSteps++;
+    try {
+      return await tryOnce();
+    } finally {
+      this.#runningSteps--;
+    }
   }
 
   /** Throws unless the function has awaited all of its calls except this one. */
@@ -278,7 +288,7 @@ export class Execution {
     if (this.pacing.isInDoubt && this.#races.areRepeated) this.#pathChecked ??= this.#checkPath();
     if (this.#pathChecked) await this.#pathChecked;
     await journal.endReplay();
-    if (!loaded && key.kind !== "continue") this.pauseIfAsked();
+    if (!loaded && key.kind !== "continue" && this.#runningSteps === 0) this.pauseIfAsked();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
     this.pacing.stop();

@@ -54,7 +54,7 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
             return entry
         if journal.turns.is_new(key):
             await check_path(driver)
-        if key not in journal.entries:
+        if key not in journal.entries and not journal.executing:  # A running step could wait for the call, or race it.
             await _pause_if_asked(driver)
         entry = await perform()
         if await driver.hold(key):
@@ -65,6 +65,7 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
 
 async def _pause_if_asked(driver: Driver) -> None:
     if driver.journal.must_pause() and not driver.has_deadline():  # A suspension would lose the deadline.
+        driver.journal.is_pausing = True
         driver.journal.publisher.end_replay()
         await driver.suspend(PAUSE)
 
@@ -119,8 +120,9 @@ async def _perform(driver: Driver, key: Key, action: Action, policy: RetryPolicy
         with journal.running(key), trying(tries + 1), after_tries(tries, snoozes):
             started = time.perf_counter()
             try:
-                value = action()
-                value = await value if inspect.isawaitable(value) else value
+                with journal.execution(key):
+                    value = action()
+                    value = await value if inspect.isawaitable(value) else value
             except Exception as error:
                 journal.check_live()  # The stop may have caused the error.
                 tries += 1

@@ -61,6 +61,10 @@ class DeclaredJournal(Journal):
         self.stored_failures = self.confirmed_failures = 0
         self._is_cancelling = False  # The task was cancelled before this attempt.
         self._lacks_memory = False  # according to the last reply
+        self.is_pausing = False
+        """Whether a call waits for memory, so that no other branch may overtake it."""
+        self.executing: set[Key] = set()
+        """The steps whose functions are running."""
         self.is_legacy = False
         """Whether the journal began without the declaration, so that its children and sends have no entries."""
         self.thread = threading.get_ident()
@@ -97,7 +101,17 @@ class DeclaredJournal(Journal):
 
     def must_pause(self) -> bool:
         """Report whether new calls must wait for memory. A compensation continues, because its time is limited."""
-        return self._lacks_memory and not self._is_cancelling
+        return self.is_pausing or (self._lacks_memory and not self._is_cancelling)
+
+    @contextlib.contextmanager
+    def execution(self, key: Key) -> Iterator[None]:
+        """Add a step to `executing` during the block."""
+        if key.kind == "step":
+            self.executing.add(key)
+        try:
+            yield
+        finally:
+            self.executing.discard(key)
 
     def _has_ended(self) -> bool:
         return bool(self.report or self._refusal or self.is_stopping or self.is_closed)
