@@ -81,7 +81,7 @@ func (v shellVariables) parse(name, text string) error {
 	for _, stmt := range file.Stmts {
 		list, ok := plainAssignments(stmt)
 		if !ok {
-			return fmt.Errorf("%s:%d: this is not a plain assignment, so only a shell can tell whether it restricts access", name, stmt.Pos().Line())
+			return fmt.Errorf("%s:%d: this is not a plain assignment, and it may restrict access", name, stmt.Pos().Line())
 		}
 		// The command export expands all of its arguments before it assigns the first.
 		target := v
