@@ -245,8 +245,10 @@ func TestEmptyTreeNeedsTheMarkerWithoutAutocreate(t *testing.T) {
 	t.Run("Member", func(t *testing.T) {
 		s := newApacheSite(t, "db.autocreate=false\n"+threeMembers)
 		s.removeApacheData()
-		if !s.mustStart().NoEmptyTree || !s.mustStart().NoEmptyTree {
-			t.Error("a member without the marker may found an ensemble")
+		for start := range 2 {
+			if !s.mustStart().NoEmptyTree {
+				t.Errorf("start %d: a member without the marker may found an ensemble", start+1)
+			}
 		}
 		s.write("logs/initialize", "")
 		if s.mustStart().NoEmptyTree || exists("logs/initialize") || s.mustStart().NoEmptyTree {
