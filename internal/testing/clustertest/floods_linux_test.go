@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
 )
@@ -56,6 +58,7 @@ func TestLongFloods(t *testing.T) {
 	} {
 		hasPassed := t.Run(flood.name, func(t *testing.T) {
 			defer f.checkServers(t)
+			f.awaitCleanup(t)
 			flood.run(f, t)
 			f.awaitRoom(t)
 		})
@@ -295,6 +298,18 @@ func (f *floodCluster) awaitRoom(t *testing.T) {
 	f.awaitFinished(t)
 	if failed := runMW(t, f.Cluster, "ps", "--state", "failed", "-o", "id"); failed != "" {
 		t.Errorf("these tasks have failed: %.200s", failed)
+	}
+}
+
+// awaitCleanup waits until the master has deleted most of the previous flood. The cluster accepts a single task
+// long before that.
+func (f *floodCluster) awaitCleanup(t *testing.T) {
+	var status struct{ Memory limits.MemoryUsage }
+	if f.awaitProgress(t, func() bool {
+		check(t, json.Unmarshal([]byte(runMW(t, f.Cluster, "status", "-o", "json")), &status))
+		return status.Memory.Used < status.Memory.Budget*3/4
+	}) != nil {
+		t.Fatalf("the servers still hold %v", status.Memory)
 	}
 }
 
