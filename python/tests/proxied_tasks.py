@@ -115,6 +115,7 @@ async def pausing_after_a_running_step() -> list[int]:
     async def release() -> int:
         await mw.astep("a", attempt)
         last = await mw.astep("b", attempt)
+        await pausing.options(queue="unserved").asubmit()
         released.set()
         return last
 

@@ -386,6 +386,7 @@ def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, attempts)
         status, media_type, data, *headers = forward(self, body)
         if self.path.endswith(("/entries", "/journal-calls")):
             data = data.replace(b'"done":true', b'"done":true,"pause":true')
+            data = data.replace(b'"kind":"child"', b'"kind":"child","pause":true')
         return status, media_type, data, *headers
 
     monkeypatch.setattr(Handler, "forward", ask_to_pause)

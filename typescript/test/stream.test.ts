@@ -311,15 +311,19 @@ test("items that the memory budget refuses are not sent again", async (t) => {
   assert.equal(bodies.length, 1);
 });
 
-const askToPause = (body: string) => (body.includes('"entries"') ? body : body.replace('"kind":"step"', '"pause": true'));
+// The proxy keeps Content-Length, so the replacement has the length of the field.
+const askToPause = (body: string) =>
+  body.includes('"entries"') ? body : body.replace(/"kind":"(step|child)"/, (field) => '"pause":true'.padEnd(field.length));
 
 test("a function does not pause for memory while a step runs", async (t) => {
   const proxy = await startProxy(cluster.env.MW_URL, () => undefined, askToPause);
+  const unserved = plain(() => undefined);
   const task = durable(async (job) => {
     let release = (): void => undefined;
     const released = new Promise<void>((resolve) => (release = resolve));
     const branch = async (): Promise<void> => {
       for (const name of ["a", "b"]) await job.step(name, () => job.emit(name));
+      await job.submit("child", unserved, undefined);
       release();
     };
     await Promise.all([job.step("slow", () => released), branch()]);

@@ -134,7 +134,7 @@ func (f *Function) startEffect(ctx context.Context, key Key) (Entry, error) {
 		err = f.backOff(ctx, reply)
 	}
 	if err == nil && key.IsAnnounced() && !reply.IsFinal() && f.mustPause() { // The servers could refuse the child or the message.
-		err = f.run.halt(Suspend(Pause.String(), Indefinite))
+		err = f.run.pauseBetweenTries()
 	}
 	if reply.IsFinal() { // A cancellation has ended the call.
 		e = reply.Entry

@@ -69,6 +69,10 @@ func TestNoPauseWhileAStepRuns(t *testing.T) {
 	go func() { slow <- step("slow", func() { close(started); <-released }) }()
 	<-started
 	err = errors.Join(step("a", func() {}), step("b", func() {}))
+	for _, kind := range []string{Child, Send} {
+		_, callErr := f.Do(t.Context(), kind, "call", func(Key, int) Outcome { return Outcome{} })
+		err = errors.Join(err, callErr)
+	}
 	close(released)
 	if err = errors.Join(err, <-slow); err != nil {
 		t.Errorf("while a step was running: %v", err)

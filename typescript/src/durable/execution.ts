@@ -235,8 +235,9 @@ export class Execution {
     throw new Blocked();
   }
 
-  /** Blocks a new call if the servers lack memory. */
+  /** Blocks a new call if the servers lack memory, unless a step is running. */
   pauseIfAsked(): void {
+    if (this.#runningSteps > 0) return;
     this.#isPaused ||= this.journal.mustPause; // No other branch may overtake a blocked call.
     if (this.#isPaused) throw new Blocked();
   }
@@ -288,7 +289,7 @@ export class Execution {
     if (this.pacing.isInDoubt && this.#races.areRepeated) this.#pathChecked ??= this.#checkPath();
     if (this.#pathChecked) await this.#pathChecked;
     await journal.endReplay();
-    if (!loaded && key.kind !== "continue" && this.#runningSteps === 0) this.pauseIfAsked();
+    if (!loaded && key.kind !== "continue") this.pauseIfAsked();
     const entry = await perform(loaded?.entry);
     await this.#order.turn(journal.nextPosition());
     this.pacing.stop();

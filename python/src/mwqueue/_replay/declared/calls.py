@@ -54,7 +54,7 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
             return entry
         if journal.turns.is_new(key):
             await check_path(driver)
-        if key not in journal.entries and not journal.executing:  # A running step could wait for the call, or race it.
+        if key not in journal.entries:
             await _pause_if_asked(driver)
         entry = await perform()
         if await driver.hold(key):
@@ -64,6 +64,8 @@ async def resolve(driver: Driver, key: Key, perform: Callable[[], Awaitable[Docu
 
 
 async def _pause_if_asked(driver: Driver) -> None:
+    if driver.journal.executing:  # A running step could wait for the call, or race it.
+        return
     if driver.journal.must_pause() and not driver.has_deadline():  # A suspension would lose the deadline.
         driver.journal.is_pausing = True
         driver.journal.publisher.end_replay()
