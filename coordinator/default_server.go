@@ -12,7 +12,7 @@ import (
 )
 
 // DefaultServer is the address of a client that names no server. While the real server is stopped, any account can listen
-// there. Such a client therefore accepts only a server of its own account, of root or of a service account.
+// there. Such a client therefore accepts only a server of its own account, of root or of a package.
 const DefaultServer = "127.0.0.1:2181"
 
 // ImpliedServersVariable is set for the commands of a worker that uses [DefaultServer], to the same value as MW_SERVERS.

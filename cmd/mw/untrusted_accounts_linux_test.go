@@ -277,10 +277,16 @@ func TestDefaultAddressNeedsATrustedAccount(t *testing.T) {
 	}
 	stop()
 
-	defer forwardAs(t, serviceAccount, server)()
+	stop = forwardAs(t, serviceAccount, server)
+	if out, err := mwCommand(t, "worker").CombinedOutput(); err == nil || !strings.Contains(string(out), "another account") {
+		t.Errorf("a worker on an unrelated service's port: %v, want a refusal; output:\n%s", err, out)
+	}
+	stop()
+
+	defer forwardAs(t, 0, server)()
 	startProcess(t, "", "worker")
 	if out, err := mwCommand(t, "submit printenv").Output(); err != nil || !strings.Contains(string(out), implied[1]) {
-		t.Errorf("a task on a service account's server: %v, want %s in:\n%s", err, implied[1], out)
+		t.Errorf("a task on root's server: %v, want %s in:\n%s", err, implied[1], out)
 	}
 }
 

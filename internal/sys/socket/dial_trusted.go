@@ -17,8 +17,8 @@ func IsRefusal(err error) bool {
 	return errors.Is(err, ErrPeerRefused) || errors.Is(err, ErrForeignServer)
 }
 
-// DialTrusted connects to a loopback port, and verifies that it belongs to this process's account, to root or to a
-// service account. Any account can listen on a free port, so a client must check before it sends or accepts a task.
+// DialTrusted connects to a loopback port, and verifies that it belongs to this process's account, to root or to an
+// installed server. Any account can listen on a free port, so a client must check before it sends or accepts a task.
 func DialTrusted(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
@@ -44,7 +44,7 @@ func checkServer(conn net.Conn) error {
 	if err != nil { // The server has just exited, or is behind address translation.
 		return fmt.Errorf("cannot identify the server's account: %w", err)
 	}
-	if !isOwnOrRoot(uid) && !isService(uid) {
+	if !isOwnOrRoot(uid) && !isInstalledServer(uid, packagedServerDir) {
 		return fmt.Errorf("%w: the port belongs to another account, %s", ErrForeignServer, AccountName(uid))
 	}
 	return nil

@@ -40,9 +40,18 @@ func TestDialTrustedRefusesAnotherAccount(t *testing.T) {
 		t.Skip("only root can listen as another account")
 	}
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
-		if _, err := DialTrusted(t.Context(), "tcp", listenAs(t, 4102, addr)); !errors.Is(err, ErrForeignServer) {
-			t.Errorf("%s: got %v, want ErrForeignServer", addr, err)
+		for _, uid := range []int{4102, 871, 61184} { // a person, a system account and a dynamic user
+			if _, err := DialTrusted(t.Context(), "tcp", listenAs(t, uid, addr)); !errors.Is(err, ErrForeignServer) {
+				t.Errorf("%s of user %d: got %v, want ErrForeignServer", addr, uid, err)
+			}
 		}
+	}
+}
+
+func TestOwnerOfTheRuntimeDirectoryIsAServer(t *testing.T) {
+	dir, own := t.TempDir(), os.Geteuid()
+	if !isInstalledServer(own, dir) || isInstalledServer(4102, dir) || isInstalledServer(own, dir+"/missing") {
+		t.Error("the directory does not select exactly its owner")
 	}
 }
 

@@ -6,12 +6,26 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"syscall"
 )
 
 // taskAccount is the system account in which the manual, the packages and "mw cluster" run tasks.
 const taskAccount = "mw"
 
 func isOwnOrRoot(uid int) bool { return uid == 0 || uid == os.Geteuid() }
+
+// packagedServerDir is the RuntimeDirectory of the unit mw-server. Only root can create it, and systemd gives it to the
+// server's account, which is a dynamic user without an entry in /etc/passwd.
+const packagedServerDir = "/run/mw-server"
+
+// isInstalledServer reports whether root has set up an account to run a server: it owns runtimeDir, or it is the account
+// of Apache ZooKeeper's packages.
+func isInstalledServer(uid int, runtimeDir string) bool {
+	if info, err := os.Stat(runtimeDir); err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid {
+		return true
+	}
+	return AccountName(uid) == "zookeeper"
+}
 
 // isService reports whether only root can start processes in an account. That excludes "nobody", which unrelated
 // programs share, and the account of tasks.
