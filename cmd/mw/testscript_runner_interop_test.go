@@ -30,9 +30,9 @@ const apacheVariable = "MW_TEST_APACHE"
 // notOnApache lists the single-server scripts that cannot run on a shared Apache ZooKeeper, because
 // they stop their server or need it exclusively, or need a blob store or the token of "mw dev".
 var notOnApache = []string{
-	"api_sso.txt", "cancel_tree.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "cron_rerun.txt", "each_transfer.txt",
-	"elements.txt", "file_conflicts.txt", "inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt", "submit_sigterm.txt",
-	"workflow_version2.txt", "zk.txt",
+	"api_sso.txt", "cancel_tree.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "cron_owners.txt", "cron_rerun.txt",
+	"each_transfer.txt", "elements.txt", "file_conflicts.txt", "inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt",
+	"submit_sigterm.txt", "workflow_version2.txt", "zk.txt",
 }
 
 // filesVariable names the directory that holds one access file per role for these scripts.
@@ -125,7 +125,7 @@ var viewing = lazyregexp.New(`^((ps|status|explain|events|wait|logs|results|file
 func roleOf(args []string) task.Role {
 	command := strings.Join(args, " ") + " "
 	switch {
-	case strings.HasPrefix(command, "master "):
+	case strings.HasPrefix(command, "master "), strings.HasPrefix(command, "store set "), strings.HasPrefix(command, "store unset "):
 		return task.RoleMaster
 	case strings.HasPrefix(command, "worker "):
 		return task.RoleWorker
@@ -157,7 +157,7 @@ func rolesOfDev(ctx context.Context, args []string) error {
 		})
 	}
 	if args[0] == "dev" {
-		role("master")
+		role("master", "--api-listen", "127.0.0.1:0") // The default blob store needs the API.
 		role("cluster", "accounts", "shared")
 		var workers int
 		if _, err := fmt.Sscan(value("--workers", "3"), &workers); err != nil {
