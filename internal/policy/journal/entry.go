@@ -408,8 +408,9 @@ type Reply struct {
 
 	Finished []task.ID `json:"finished,omitempty"` // The tasks among a result's cases that have finished. The job can store their outcomes too.
 
-	// The servers lack memory. Unless a later reply lacks this field or the task is cancelled, the job must stop before its
-	// next new call, other than a continue. It reports the awaits "step:mw: memory budget#1" with a delay of 10 years.
+	// The servers lack memory. Unless a later reply lacks this field, a step is running or the task is cancelled, the job must
+	// stop before its next new call, other than a continue. It reports the awaits "step:mw: memory budget#1" with a delay of
+	// 10 years.
 	Pause bool `json:"pause,omitempty"`
 }
 

@@ -70,7 +70,7 @@ Security:
    Without an access file, listening on a non-loopback address requires client
    certificates (--tls-listen with --tls-ca), or --insecure on a trusted
    network. With a zoo.cfg, the server follows Apache ZooKeeper: it admits every
-   account, listens on the same addresses, and warns if they are unprotected.
+   account, uses the same client addresses, and lists the unprotected ones.
 
 Ensembles:
    An ensemble of three, five or seven servers is available while a majority is
