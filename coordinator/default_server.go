@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strconv"
+	"strings"
 
 	"github.com/mwqueue/mw/internal/sys/socket"
 )
@@ -18,6 +20,25 @@ const DefaultServer = "127.0.0.1:2181"
 // ImpliedServersVariable is set for the commands of a worker that uses [DefaultServer], to the same value as MW_SERVERS.
 // It records that the address is only the default.
 const ImpliedServersVariable = "MW_SERVERS_IMPLIED"
+
+// ServerAccountsVariable lists the user IDs of the host's packaged servers for a task in a container, which sees neither
+// the host's /run nor its accounts.
+const ServerAccountsVariable = "MW_SERVERS_UIDS"
+
+// ServerAccounts returns the user IDs that may listen on [DefaultServer], besides root and this process's account.
+func ServerAccounts() []int {
+	list, inContainer := os.LookupEnv(ServerAccountsVariable)
+	if !inContainer {
+		return socket.InstalledServers()
+	}
+	var uids []int
+	for field := range strings.FieldsSeq(list) {
+		if uid, err := strconv.Atoi(field); err == nil {
+			uids = append(uids, uid)
+		}
+	}
+	return uids
+}
 
 // ServersFromEnv returns the connect string that a user has named in MW_SERVERS, or "".
 func ServersFromEnv() string {
@@ -52,7 +73,7 @@ func dialDefault(ctx context.Context, network, addr string) (net.Conn, error) {
 	if addr != DefaultServer {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
-	conn, err := socket.DialTrusted(ctx, network, addr)
+	conn, err := socket.DialTrusted(ctx, network, addr, ServerAccounts()...)
 	if _, hasNotConnected := errors.AsType[*net.OpError](err); err == nil || hasNotConnected {
 		return conn, err
 	}

@@ -239,6 +239,18 @@ func (c *Config) withCurrentServers(env []string) []string {
 	return append(slices.Clip(env), "MW_SERVERS="+strings.Join(servers, ",")+strings.TrimSuffix(c.Coordinator.Chroot, "/"))
 }
 
+// withServerAccounts adds the accounts that a task in a container needs to verify the default server.
+func (c *Config) withServerAccounts(env []string, s *task.Spec) []string {
+	if s.Image == "" || !c.Coordinator.ChecksAccount() {
+		return env
+	}
+	var uids []string
+	for _, uid := range coordinator.ServerAccounts() {
+		uids = append(uids, strconv.Itoa(uid))
+	}
+	return append(slices.Clip(env), coordinator.ServerAccountsVariable+"="+strings.Join(uids, " "))
+}
+
 const openMPThreads = "OMP_NUM_THREADS"
 
 // appendThreadVariables sets the thread variables to the number of CPUs that the task requested. It

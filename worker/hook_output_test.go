@@ -44,3 +44,23 @@ func TestClusterEnv(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyContainersReceiveTheServersAccounts(t *testing.T) {
+	t.Setenv(coordinator.ServerAccountsVariable, "61184 108")
+	for _, tt := range []struct {
+		servers, image string
+		want           []string
+	}{
+		{"", "alpine", []string{"MW_SERVERS_UIDS=61184 108"}},
+		{"", "", nil},
+		{"a:1", "alpine", nil},
+	} {
+		var c Config
+		if err := c.Coordinator.SetServers(tt.servers); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.withServerAccounts(nil, &task.Spec{Image: tt.image}); !slices.Equal(got, tt.want) {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}

@@ -424,7 +424,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 	if a.spec.HookOf != "" {
 		base = slices.Concat(base, w.cfg.HookEnv)
 	}
-	base = w.cfg.withCurrentServers(base)
+	base = w.cfg.withServerAccounts(w.cfg.withCurrentServers(base), &a.spec)
 	if a.spec.Exclusive {
 		base = append(slices.Clip(base), "MW_CPUS="+strconv.Itoa(w.cfg.Slots))
 	}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -280,6 +281,10 @@ func TestDefaultAddressNeedsATrustedAccount(t *testing.T) {
 	stop = forwardAs(t, serviceAccount, server)
 	if out, err := mwCommand(t, "worker").CombinedOutput(); err == nil || !strings.Contains(string(out), "another account") {
 		t.Errorf("a worker on an unrelated service's port: %v, want a refusal; output:\n%s", err, out)
+	}
+	inContainer := fmt.Sprint(coordinator.ServerAccountsVariable, "=", serviceAccount)
+	if out, err := mwCommand(t, "zk ls /", append(implied, inContainer)...).CombinedOutput(); err != nil {
+		t.Errorf("a task in a container on the packaged server: %v\n%s", err, out)
 	}
 	stop()
 

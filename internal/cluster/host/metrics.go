@@ -66,7 +66,9 @@ func (h *Host) metricsSource(self enroll.Member, process string) MetricsSource {
 	return func(ctx context.Context) (*http.Response, error) {
 		scheme, transport := "http://", &http.Transport{DisableKeepAlives: true}
 		if name == "" || enroll.IsLoopback(name) { // Another account may have taken the port.
-			transport.DialContext = socket.DialTrusted
+			transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				return socket.DialTrusted(ctx, network, addr)
+			}
 		}
 		if process == "server" && !enroll.IsLoopback(name) { // The server then requires an access file.
 			file, err := access.Read(h.Path(AccessFile))

@@ -208,7 +208,7 @@ func (a *agent) serveSteps(ctx context.Context) {
 // The guard recognizes a task's processes by MW_WORKER and MW_FENCE.
 var nodeVariables = []string{
 	"MW_WORKER=", "MW_FENCE=", "MW_RESULT=", "MW_REPORT=", "MW_AFTER=", "MW_STEPS=", "MW_SERVERS=", JobVariable + "=",
-	"CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=", "MW_ATTEMPT_SETTINGS=", "MW_SERVERS_IMPLIED=",
+	"CUDA_VISIBLE_DEVICES=", "ROCR_VISIBLE_DEVICES=", "MW_ATTEMPT_SETTINGS=", "MW_SERVERS_IMPLIED=", "MW_SERVERS_UIDS=",
 }
 
 // withNodeVariables adapts the launcher's environment to the node that has the second environment.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"runtime"
+	"slices"
 )
 
 // ErrForeignServer means that a client does not trust the account that listens on a loopback port, or that this
@@ -17,21 +18,21 @@ func IsRefusal(err error) bool {
 	return errors.Is(err, ErrPeerRefused) || errors.Is(err, ErrForeignServer)
 }
 
-// DialTrusted connects to a loopback port, and verifies that it belongs to this process's account, to root or to an
-// installed server. Any account can listen on a free port, so a client must check before it sends or accepts a task.
-func DialTrusted(ctx context.Context, network, addr string) (net.Conn, error) {
+// DialTrusted connects to a loopback port, and verifies that it belongs to this process's account, to root or to one of
+// the trusted accounts. Any account can listen on a free port, so a client must check before it sends or accepts a task.
+func DialTrusted(ctx context.Context, network, addr string, trusted ...int) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkServer(conn); err != nil {
+	if err := checkServer(conn, trusted); err != nil {
 		conn.Close()
 		return nil, err
 	}
 	return conn, nil
 }
 
-func checkServer(conn net.Conn) error {
+func checkServer(conn net.Conn, trusted []int) error {
 	uid, err := PeerUser(conn)
 	if err != nil { // The server may not have accepted the connection yet.
 		uid, err = listenerUser(conn.RemoteAddr())
@@ -44,7 +45,7 @@ func checkServer(conn net.Conn) error {
 	if err != nil { // The server has just exited, or is behind address translation.
 		return fmt.Errorf("cannot identify the server's account: %w", err)
 	}
-	if !isOwnOrRoot(uid) && !isInstalledServer(uid, packagedServerDir) {
+	if !isOwnOrRoot(uid) && !slices.Contains(trusted, uid) {
 		return fmt.Errorf("%w: the port belongs to another account, %s", ErrForeignServer, AccountName(uid))
 	}
 	return nil

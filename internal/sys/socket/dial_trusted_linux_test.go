@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -49,9 +50,10 @@ func TestDialTrustedRefusesAnotherAccount(t *testing.T) {
 }
 
 func TestOwnerOfTheRuntimeDirectoryIsAServer(t *testing.T) {
-	dir, own := t.TempDir(), os.Geteuid()
-	if !isInstalledServer(own, dir) || isInstalledServer(4102, dir) || isInstalledServer(own, dir+"/missing") {
-		t.Error("the directory does not select exactly its owner")
+	dir := t.TempDir()
+	others := installedServers(dir + "/missing")
+	if got, want := installedServers(dir), append([]int{os.Geteuid()}, others...); !slices.Equal(got, want) {
+		t.Errorf("got the accounts %v, want %v", got, want)
 	}
 }
 

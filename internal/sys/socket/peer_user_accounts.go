@@ -18,13 +18,20 @@ func isOwnOrRoot(uid int) bool { return uid == 0 || uid == os.Geteuid() }
 // server's account, which is a dynamic user without an entry in /etc/passwd.
 const packagedServerDir = "/run/mw-server"
 
-// isInstalledServer reports whether root has set up an account to run a server: it owns runtimeDir, or it is the account
-// of Apache ZooKeeper's packages.
-func isInstalledServer(uid int, runtimeDir string) bool {
-	if info, err := os.Stat(runtimeDir); err == nil && int(info.Sys().(*syscall.Stat_t).Uid) == uid {
-		return true
+// InstalledServers returns the accounts that root has set up to run a server: that of the running unit mw-server, and
+// that of Apache ZooKeeper's packages.
+func InstalledServers() []int { return installedServers(packagedServerDir) }
+
+func installedServers(runtimeDir string) (uids []int) {
+	if info, err := os.Stat(runtimeDir); err == nil {
+		uids = append(uids, int(info.Sys().(*syscall.Stat_t).Uid))
 	}
-	return AccountName(uid) == "zookeeper"
+	if account, err := user.Lookup("zookeeper"); err == nil {
+		if uid, err := strconv.Atoi(account.Uid); err == nil {
+			uids = append(uids, uid)
+		}
+	}
+	return uids
 }
 
 // isService reports whether only root can start processes in an account. That excludes "nobody", which unrelated
