@@ -18,8 +18,8 @@ func isOwnOrRoot(uid int) bool { return uid == 0 || uid == os.Geteuid() }
 // server's account, which is a dynamic user without an entry in /etc/passwd.
 const packagedServerDir = "/run/mw-server"
 
-// InstalledServers returns the accounts that root has set up to run a server: that of the running unit mw-server, and
-// that of Apache ZooKeeper's packages.
+// InstalledServers returns the accounts that root has set up to run a server: the account of the running unit
+// mw-server, and the account of Apache ZooKeeper's packages.
 func InstalledServers() []int { return installedServers(packagedServerDir) }
 
 func installedServers(runtimeDir string) (uids []int) {

@@ -43,7 +43,7 @@ class Transcript {
     this.cursor = item.cursor;
     if (item.gap) {
       this.#open.clear();
-      const missing = item.cause === 'memory' ? 'Items may be missing here, because the servers lacked memory.' : 'Items may be missing here.';
+      const missing = `Items may be missing here${item.cause === 'memory' ? ', because the servers lacked memory' : ''}.`;
       const title = item.restart ? 'The task has run again, and has not repeated the items above.' : missing;
       if (this.groups.at(-1)?.title !== title) this.groups.push({id: `gap ${item.cursor} ${title}`, title, parts: [], isGap: true});
       return;
