@@ -11,7 +11,7 @@ const maxSilence = 25000; // An idle stream has a comment every 10 seconds.
 
 /**
  * @typedef {{cursor: string, attempt?: number, step?: string, try?: number, element?: number, value?: unknown,
- *   gap?: boolean, restart?: boolean}} Item
+ *   gap?: boolean, cause?: string, restart?: boolean}} Item
  */
 /** @typedef {{isJSON: boolean, text: string}} Part Consecutive strings, or other values with one line each. */
 /** @typedef {{id: string, title: string, parts: Part[], isGap?: boolean}} Group */
