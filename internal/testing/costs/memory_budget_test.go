@@ -3,6 +3,7 @@ package costs
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -126,19 +127,23 @@ func TestFunctionsThatAwaitMessagesStopGrowing(t *testing.T) {
 		if now, peak := c.steps.Load(), c.peak.Load(); now != steps || peak > 165 {
 			c.t.Errorf("the steps have grown from %d to %d, and the usage to %d%%", steps, now, peak)
 		}
-		last := tasks[loopTasks-1]
-		outlook, err := c.client.Outlook(ctx, task.ID(last.ID()))
-		c.must(err)
-		if reasons := fmt.Sprint(outlook.Reasons(time.Now())); !strings.Contains(reasons, "memory budget") {
-			c.t.Errorf("the last function waits for %s, want the memory budget", reasons)
+		// The first functions to pause get the turns, and their order is arbitrary.
+		i := slices.IndexFunc(tasks, func(each *mw.Task[mw.None, mw.None]) bool {
+			outlook, err := c.client.Outlook(ctx, task.ID(each.ID()))
+			c.must(err)
+			return strings.Contains(fmt.Sprint(outlook.Reasons(time.Now())), "memory budget")
+		})
+		if i < 0 {
+			c.t.Fatal("no function waits for the memory budget")
 		}
 
-		for _, task := range tasks[:loopTasks-1] {
+		paused := tasks[i]
+		for _, task := range slices.Delete(tasks, i, i+1) {
 			c.must(task.Cancel(ctx))
 		}
 		time.Sleep(2 * time.Minute)
-		c.must(c.library.Send(ctx, last.ID(), "last", true, ""))
-		c.awaitDone(last)
+		c.must(c.library.Send(ctx, paused.ID(), "last", true, ""))
+		c.awaitDone(paused)
 		c.submitLoops(1)
 	})
 }
