@@ -28,7 +28,7 @@ import (
 const apacheVariable = "MW_TEST_APACHE"
 
 // notOnApache lists the single-server scripts that cannot run on a shared Apache ZooKeeper, because
-// they stop their server or need it exclusively, or need a blob store or the token of "mw dev".
+// they stop their server or need it exclusively, or need the blob store or the token of "mw dev".
 var notOnApache = []string{
 	"api_sso.txt", "cancel_tree.txt", "chroot.txt", "cron_apply.txt", "cron_apply_directory.txt", "cron_owners.txt", "cron_rerun.txt",
 	"each_transfer.txt", "elements.txt", "file_conflicts.txt", "inputs_artifacts.txt", "lock.txt", "outputs.txt", "resume_wait.txt",

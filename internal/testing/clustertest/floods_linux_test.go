@@ -8,7 +8,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/records/limits"
 	"github.com/mwqueue/mw/internal/sys/async"
 	"github.com/mwqueue/mw/submit"
@@ -51,6 +54,7 @@ func TestLongFloods(t *testing.T) {
 		{"large tasks", (*floodCluster).floodWithLargeTasks},
 		{"small tasks", (*floodCluster).floodWithSmallTasks},
 		{"streams", (*floodCluster).floodWithStreams},
+		{"streams on full servers", (*floodCluster).floodFullServersWithStreams},
 		{"messages", (*floodCluster).floodWithMessages},
 		{"journals", (*floodCluster).floodWithJournals},
 		{"started functions", (*floodCluster).floodWithStartedFunctions},
@@ -72,6 +76,7 @@ type floodCluster struct {
 	*tokenCluster
 	clients []*mw.Client // one for each master
 	workers *mw.Client
+	log     *slog.Logger // of the next worker; nil selects the default
 
 	progress           atomic.Int64 // grows with everything that a handler does
 	accepted, finished atomic.Int64 // tasks
@@ -136,7 +141,10 @@ func (f *floodCluster) startWorkerWith(t *testing.T, slots int) {
 		return finish(err)
 	})
 	var running sync.WaitGroup
-	running.Go(func() { _ = mw.NewWorker(mw.WorkerConfig{Client: f.workers, Mux: mux, Slots: slots}).Run(t.Context()) })
+	log := f.log
+	running.Go(func() {
+		_ = mw.NewWorker(mw.WorkerConfig{Client: f.workers, Mux: mux, Slots: slots, Log: log}).Run(t.Context())
+	})
 	t.Cleanup(running.Wait)
 }
 
@@ -216,6 +224,31 @@ func (f *floodCluster) floodWithStreams(t *testing.T) {
 		}
 	}
 	t.Error("the oldest stream has no gap with the cause memory")
+}
+
+// The master makes room for streams by deleting their oldest items. It cannot delete another application's znodes, so
+// the producers are then refused.
+func (f *floodCluster) floodFullServersWithStreams(t *testing.T) {
+	const znodeBytes = 500_000
+	must(submitCounted(t, f, f.clients[0], floodStream, 100, func() string { return "" }))(t)
+	s := must(coordinator.Connect(t.Context(), coordinator.Config{Servers: strings.Split(f.Servers(), ",")}))(t)
+	defer s.Close()
+	size := f.memoryUsage(t).Budget * 114 / 100
+	for range size / znodeBytes {
+		path := must(s.Create(t.Context(), "/other-", make([]byte, znodeBytes), coordinator.Sequential))(t)
+		defer func() { check(t, s.Delete(t.Context(), path, coordinator.AnyVersion)) }()
+	}
+	check(t, f.awaitProgress(t, func() bool { return f.memoryUsage(t).Used >= size-znodeBytes }))
+
+	log := must(os.Create(filepath.Join(t.TempDir(), "log")))(t)
+	t.Cleanup(func() { log.Close(); f.log = nil })
+	f.log = slog.New(slog.NewTextHandler(log, nil))
+	f.startWorker(t)
+	f.awaitFinished(t)
+	const refusal = "the servers' memory budget is full, so emitted items are dropped"
+	if f.awaitProgress(t, func() bool { return strings.Contains(string(must(os.ReadFile(log.Name()))(t)), refusal) }) != nil {
+		t.Errorf("the worker has not logged %q", refusal)
+	}
 }
 
 func (f *floodCluster) floodWithMessages(t *testing.T) {
@@ -304,13 +337,16 @@ func (f *floodCluster) awaitRoom(t *testing.T) {
 // awaitCleanup waits until the master has deleted most of the previous flood. The cluster accepts a single task
 // long before that.
 func (f *floodCluster) awaitCleanup(t *testing.T) {
-	var status struct{ Memory limits.MemoryUsage }
-	if f.awaitProgress(t, func() bool {
-		check(t, json.Unmarshal([]byte(runMW(t, f.Cluster, "status", "-o", "json")), &status))
-		return status.Memory.Used < status.Memory.Budget*3/4
-	}) != nil {
-		t.Fatalf("the servers still hold %v", status.Memory)
+	var usage limits.MemoryUsage
+	if f.awaitProgress(t, func() bool { usage = f.memoryUsage(t); return usage.Used < usage.Budget*3/4 }) != nil {
+		t.Fatalf("the servers still hold %v", usage)
 	}
+}
+
+func (f *floodCluster) memoryUsage(t *testing.T) limits.MemoryUsage {
+	var status struct{ Memory limits.MemoryUsage }
+	check(t, json.Unmarshal([]byte(runMW(t, f.Cluster, "status", "-o", "json")), &status))
+	return status.Memory
 }
 
 // peakMemory returns the highest resident memory that a server has had, in MiB.
