@@ -73,7 +73,7 @@ func dialDefault(ctx context.Context, network, addr string) (net.Conn, error) {
 	if addr != DefaultServer {
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
-	conn, err := socket.DialTrusted(ctx, network, addr, ServerAccounts()...)
+	conn, err := socket.DialTrusted(ctx, network, addr, ServerAccounts)
 	if _, hasNotConnected := errors.AsType[*net.OpError](err); err == nil || hasNotConnected {
 		return conn, err
 	}

@@ -67,7 +67,7 @@ func (h *Host) metricsSource(self enroll.Member, process string) MetricsSource {
 		scheme, transport := "http://", &http.Transport{DisableKeepAlives: true}
 		if name == "" || enroll.IsLoopback(name) { // Another account may have taken the port.
 			transport.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
-				return socket.DialTrusted(ctx, network, addr)
+				return socket.DialTrusted(ctx, network, addr, nil)
 			}
 		}
 		if process == "server" && !enroll.IsLoopback(name) { // The server then requires an access file.

@@ -20,7 +20,9 @@ func IsRefusal(err error) bool {
 
 // DialTrusted connects to a loopback port, and verifies that it belongs to this process's account, to root or to one of
 // the trusted accounts. Any account can listen on a free port, so a client must check before it sends or accepts a task.
-func DialTrusted(ctx context.Context, network, addr string, trusted ...int) (net.Conn, error) {
+//
+// The function trusted may be nil. It runs after the connection is open, because a server's account can start with the server.
+func DialTrusted(ctx context.Context, network, addr string, trusted func() []int) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
@@ -32,7 +34,7 @@ func DialTrusted(ctx context.Context, network, addr string, trusted ...int) (net
 	return conn, nil
 }
 
-func checkServer(conn net.Conn, trusted []int) error {
+func checkServer(conn net.Conn, trusted func() []int) error {
 	uid, err := PeerUser(conn)
 	if err != nil { // The server may not have accepted the connection yet.
 		uid, err = listenerUser(conn.RemoteAddr())
@@ -45,7 +47,7 @@ func checkServer(conn net.Conn, trusted []int) error {
 	if err != nil { // The server has just exited, or is behind address translation.
 		return fmt.Errorf("cannot identify the server's account: %w", err)
 	}
-	if !isOwnOrRoot(uid) && !slices.Contains(trusted, uid) {
+	if !isOwnOrRoot(uid) && (trusted == nil || !slices.Contains(trusted(), uid)) {
 		return fmt.Errorf("%w: the port belongs to another account, %s", ErrForeignServer, AccountName(uid))
 	}
 	return nil

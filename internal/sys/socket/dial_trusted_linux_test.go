@@ -28,7 +28,7 @@ func listenAs(t *testing.T, uid int, addr string) (port string) {
 
 func TestDialTrustedAcceptsThisAccount(t *testing.T) {
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
-		conn, err := DialTrusted(t.Context(), "tcp", listenAs(t, os.Geteuid(), addr))
+		conn, err := DialTrusted(t.Context(), "tcp", listenAs(t, os.Geteuid(), addr), nil)
 		if err != nil {
 			t.Fatalf("%s: %v", addr, err)
 		}
@@ -42,7 +42,7 @@ func TestDialTrustedRefusesAnotherAccount(t *testing.T) {
 	}
 	for _, addr := range []string{"127.0.0.1:0", ":0"} {
 		for _, uid := range []int{4102, 871, 61184} { // a person, a system account and a dynamic user
-			if _, err := DialTrusted(t.Context(), "tcp", listenAs(t, uid, addr)); !errors.Is(err, ErrForeignServer) {
+			if _, err := DialTrusted(t.Context(), "tcp", listenAs(t, uid, addr), nil); !errors.Is(err, ErrForeignServer) {
 				t.Errorf("%s of user %d: got %v, want ErrForeignServer", addr, uid, err)
 			}
 		}
