@@ -90,13 +90,14 @@ def pausing() -> list[int]:
 
 
 @mw.task(durable=True)
-async def pausing_concurrently() -> list[int]:
+async def pausing_concurrently() -> list[bool]:
+    """Report whether each branch has paused between its steps. One branch can also pause the other."""
+
     async def attempt() -> int:
         return mw.current_job().attempt
 
-    async def branch(name: str) -> int:
-        await mw.astep(name, attempt)
-        return await mw.astep(name + "2", attempt)
+    async def branch(name: str) -> bool:
+        return await mw.astep(name, attempt) < await mw.astep(name + "2", attempt)
 
     return list(await asyncio.gather(branch("a"), branch("b")))
 

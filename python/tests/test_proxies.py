@@ -372,14 +372,14 @@ def test_only_jobs_with_the_field_share_journal_requests(proxy, start, queue, mo
 
 
 @pytest.mark.parametrize(
-    ("task", "attempts"),
+    ("task", "result"),
     [
         (tasks.pausing, [1, 2, 3, 3]),
-        (tasks.pausing_concurrently, [2, 2]),
+        (tasks.pausing_concurrently, [True, True]),
         (tasks.pausing_after_a_running_step, [1, 1, 2]),
     ],
 )
-def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, attempts):
+def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, result):
     forward = Handler.forward
 
     def ask_to_pause(self, body):
@@ -391,4 +391,4 @@ def test_a_function_pauses_for_memory(start, queue, monkeypatch, task, attempts)
 
     monkeypatch.setattr(Handler, "forward", ask_to_pause)
     with start():
-        assert task.options(queue=queue).submit().result(PATIENCE) == attempts
+        assert task.options(queue=queue).submit().result(PATIENCE) == result
