@@ -235,6 +235,15 @@ func TestLongSignalsAndClosedPipes(t *testing.T) {
 	}
 }
 
+func TestLongHostSurvivesAnUnwritableStdout(t *testing.T) {
+	const create = `mw cluster init --address 127.0.0.1 --no-worker > $HOME/init 2>&1 &
+		until grep -qs 'is ready' $HOME/init; do kill -0 $!; sleep 0.1; done; kill $!; wait $!; `
+	p := (&signalQueue{}).start(t, signalRow{line: "cluster run > /dev/full", does: serves, text: "the web UI are at", ownsHost: true}, create)
+	p.awaitActivity()
+	p.stop(syscall.SIGTERM)
+	p.expect("SIGTERM", succeeds)
+}
+
 func TestLongOneSignalStopsWriterOfFullPipe(t *testing.T) {
 	queue := startSignalQueue(t)
 	queue.start(t, signalRow{line: "submit seq 500000 > /dev/null", does: watches}, "").expect("submit", succeeds)

@@ -165,8 +165,8 @@ func (m *machine) announce(ctx context.Context, c *cli.Context, finish func(cont
 	if node.Reason != "" { // The drain belongs to the name, so a new machine inherits it.
 		console.Notef(`the name %s is drained (%s), so this host gets no tasks until you run "mw undrain %[1]s"`, m.Name, node.Reason)
 	}
-	_, err = fmt.Fprintln(c.App.Writer, m.Name, "is ready")
-	return err
+	fmt.Fprintln(c.App.Writer, m.Name, "is ready") // A closed pipe must not stop the host.
+	return nil
 }
 
 // logIn logs the user in as the administrator, unless the server has a valid login. A failure must not stop the host.
